@@ -12,6 +12,8 @@ import type { LocalLogSettings } from '../settings.ts';
 
 /** So many finished segments keep their indexes in memory: 5 MB each at 1 GB and the default density. */
 const MAX_INDEXED_SEGMENTS = 8;
+/** So at most one piece in so many is read in vain. */
+const OLDEST_GIVES_WAY_EVERY = 32;
 
 export class ReadCache {
   readonly #settings: LocalLogSettings;
@@ -27,6 +29,7 @@ export class ReadCache {
   >();
   /** Segments whose indexes are in memory because they were read, the least recent first. */
   readonly #indexed = new Set<Segment>();
+  #refusedAhead = 0;
   #bytes = 0;
 
   constructor(settings: LocalLogSettings) {
@@ -80,14 +83,23 @@ export class ReadCache {
     const position = piece.filePosition;
     if (position >= segment.written.size || this.#ahead.get(segment)?.position === position) return;
     if (this.find(segment, piece.lastOffset + 1) !== undefined) return;
-    const next = this.#read(segment, behind(piece), piece.lastOffset + 1).catch(() => undefined);
     this.#dropAhead(segment);
+    if (!this.#findPlaceAhead()) return;
+    const next = this.#read(segment, behind(piece), piece.lastOffset + 1).catch(() => undefined);
     this.#ahead.set(segment, { position, piece: next });
-    // With many partitions the next piece of each would be more than the cache is for all of them.
-    for (const [oldest] of this.#ahead) {
-      if (this.#ahead.size <= this.#maxAhead) break;
-      this.#dropAhead(oldest);
-    }
+  }
+
+  /**
+   * With many partitions the next piece of each would be more than the cache is for all of them. They are read in turn, so the oldest piece is the one
+   * that is asked for next: it gives way only now and then, as its reader may have left.
+   */
+  #findPlaceAhead(): boolean {
+    if (this.#ahead.size < this.#maxAhead) return true;
+    this.#refusedAhead = (this.#refusedAhead + 1) % OLDEST_GIVES_WAY_EVERY;
+    if (this.#refusedAhead > 0) return false;
+    const [oldest] = this.#ahead.keys();
+    this.#dropAhead(oldest!);
+    return true;
   }
 
   /** What was read ahead of a segment is not asked for. */
