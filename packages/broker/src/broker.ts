@@ -59,6 +59,7 @@ export interface BrokerOptions {
   readonly partitions: Partitions;
   readonly logs: LogStore;
   readonly dataFolder: string;
+  readonly holdsLease: Services['holdsLease'];
   /** Connections that the process can have open for this broker. */
   readonly maxSockets: number;
   /** Of all brokers of the process together. */
@@ -168,6 +169,7 @@ export class Broker {
       partitions,
       logs,
       dataFolder,
+      holdsLease: options.holdsLease,
       groups: this.groups,
       transactions: this.transactions,
       shares: this.shares,

@@ -89,6 +89,7 @@ async function open(place: ClusterPlace, options: StorageOptions): Promise<Stora
       join: (brokers) => cluster.join(brokers),
       ready: () => cluster.ready(),
       onSilence: (callback) => cluster.onSilence(callback),
+      holdsLease: () => cluster.holdsLease,
       leave: () => cluster.leave(),
       close: () => undo.run(),
     };

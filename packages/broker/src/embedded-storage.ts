@@ -56,6 +56,7 @@ async function open(options: StorageOptions, durability: 'fsync' | 'os'): Promis
       place: folder.logs,
       join: (brokers) => beginRun(options, metadata, brokers),
       onSilence: () => {},
+      holdsLease: () => true,
       ready: async () => {},
       leave: async () => {},
       close: () => undo.run(),

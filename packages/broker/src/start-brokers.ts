@@ -153,7 +153,7 @@ async function openTls(...options: Parameters<typeof openListenersTls>): ReturnT
 function createBrokers(
   options: StartOptions,
   maxSockets: number,
-  { metadata, logs, brokerIds, place, members }: Storage,
+  { metadata, logs, brokerIds, place, members, holdsLease }: Storage,
   partitions: Partitions,
   turns: Turns,
   decompression: Decompression,
@@ -203,6 +203,7 @@ function createBrokers(
         peerDialer,
         readUrl: options.runtime.readUrl ?? noWeb,
         members,
+        holdsLease,
         isOfThisProcess: (id) => reached.has(id),
         addressOf: (id) => reached.get(id) ?? addressOfPeer(metadata.image, id, settings),
         tls,

@@ -28,6 +28,8 @@ export interface Storage {
    * else can, never.
    */
   onSilence(callback: (silent: boolean) => void): void;
+  /** Whether nobody can have replaced this process without its hearing of it, at this very moment. */
+  readonly holdsLease: () => boolean;
   /** Others lead from now on, if there are any: a planned stop. What is asked for meanwhile is answered. */
   leave(): Promise<void>;
   /** Commits what was appended and gives everything up. */

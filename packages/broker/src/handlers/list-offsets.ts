@@ -26,6 +26,8 @@ import { defineApi, type RequestContext, type Services } from './services.ts';
 const READ_COMMITTED = 1;
 /** From this version on the answer has leader epochs. */
 const LEADER_EPOCH_VERSION = 4;
+/** From this version on clients know OFFSET_NOT_AVAILABLE. */
+const NOT_AVAILABLE_VERSION = 5;
 
 /** From which version on each special timestamp may be asked for. */
 const FIRST_VERSION: ReadonlyMap<number, number> = new Map([
@@ -83,6 +85,8 @@ async function find(
   if (led.partition === undefined) return failed(asked.partitionIndex, led.error);
   const epochError = leaderEpochError(asked.currentLeaderEpoch, led.image.leaderEpoch);
   if (epochError !== ErrorCode.NONE) return failed(asked.partitionIndex, epochError);
+  // Offsets never go back (KIP-207): where a later one may have been told elsewhere, the client asks again.
+  if (!services.holdsLease()) return failed(asked.partitionIndex, notAvailable(context));
   try {
     const found = await findOffset(led.partition, asked.timestamp, readCommitted, led.image.leaderEpoch, {
       turns: services.turns,
@@ -105,6 +109,9 @@ async function find(
     return failed(asked.partitionIndex, ErrorCode.KAFKA_STORAGE_ERROR);
   }
 }
+
+const notAvailable = ({ apiVersion }: RequestContext): ErrorCode =>
+  apiVersion < NOT_AVAILABLE_VERSION ? ErrorCode.LEADER_NOT_AVAILABLE : ErrorCode.OFFSET_NOT_AVAILABLE;
 
 function failed(partitionIndex: number, errorCode: ErrorCode): ListOffsetsPartitionResponse {
   return newListOffsetsPartitionResponse({ partitionIndex, errorCode });

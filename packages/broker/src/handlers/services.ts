@@ -35,6 +35,8 @@ export interface Services {
   readonly logs: LogStore;
   /** Where the data lies, as shown to administrators. */
   readonly dataFolder: string;
+  /** False: others may lead by now what this broker believes to lead, and its partitions may go on behind the end that it knows. */
+  readonly holdsLease: () => boolean;
   readonly groups: GroupCoordinator;
   readonly transactions: TransactionCoordinator;
   /** Share groups: their state, their sessions and what they are at. */

@@ -174,12 +174,18 @@ function checkTarget(services: Services, target: FetchTarget, limits: FetchLimit
     return { partition: undefined, read: failed(target, led, ErrorCode.OFFSET_OUT_OF_RANGE) };
   if (diverging !== undefined) return { partition: undefined, read: { ...read, diverging } };
   if (target.fetchOffset < partition.logStartOffset || target.fetchOffset > partition.log.endOffset) {
-    // What the leader has told may not have come here yet.
-    const isComing = target.fetchOffset > partition.log.endOffset && image.leader !== services.brokerId;
-    const error = isComing ? ErrorCode.OFFSET_NOT_AVAILABLE : ErrorCode.OFFSET_OUT_OF_RANGE;
+    const isBehindEnd = target.fetchOffset > partition.log.endOffset;
+    const error = isBehindEnd ? behindTheEnd(services, image.leader) : ErrorCode.OFFSET_OUT_OF_RANGE;
     return { partition: undefined, read: failed(target, led, error) };
   }
   return read.nearReplica < 0 ? { partition, read } : { partition: undefined, read };
+}
+
+/** A consumer that is told of an offset out of range gives up its position: only who knows the end for sure says so. */
+function behindTheEnd({ brokerId, holdsLease }: Services, leader: number): ErrorCode {
+  // What the leader has told may not have come here yet.
+  if (leader !== brokerId) return ErrorCode.OFFSET_NOT_AVAILABLE;
+  return holdsLease() ? ErrorCode.OFFSET_OUT_OF_RANGE : ErrorCode.NOT_LEADER_OR_FOLLOWER;
 }
 
 function locate(services: Services, target: FetchTarget, limits: FetchLimits): LedPartition {

@@ -21,6 +21,7 @@ import { MetadataError } from '../metadata-store.ts';
 import { newUuid } from '../new-id.ts';
 import { ClusterError, inUse, lostHistory, outdated, type Cluster, type ClusterOptions } from './cluster.ts';
 import { LeaseOutage } from './lease-outage.ts';
+import { OwnLease } from './own-lease.ts';
 import type { PostgresMetadataStore } from './postgres-metadata-store.ts';
 import * as sessions from './sessions.ts';
 import type { OtherSession } from './sessions.ts';
@@ -66,10 +67,7 @@ export class ClusterMember implements Cluster {
   #isOut = false;
   /** The brokers answer, and have not got their share yet. */
   #wantsShare = false;
-  /** Runs while the lease does. */
-  #lease: Timer | undefined;
-  #silent = false;
-  #onSilence: (silent: boolean) => void = () => undefined;
+  readonly #lease: OwnLease;
   #ended = false;
 
   constructor(options: ClusterOptions, membership: Membership) {
@@ -77,6 +75,7 @@ export class ClusterMember implements Cluster {
     this.#membership = membership;
     this.#own = options.database.ordered();
     this.#outage = new LeaseOutage(options);
+    this.#lease = new OwnLease(options.clock, options.leaseMs);
     this.metadata = membership.metadata;
     // The id and the secret are those of now: they are others each time it joins.
     const current = (): { id: string; secret: string } => ({ id: this.#session, secret: this.#secret });
@@ -160,13 +159,17 @@ export class ClusterMember implements Cluster {
   }
 
   onSilence(callback: (silent: boolean) => void): void {
-    this.#onSilence = callback;
+    this.#lease.onSilence = callback;
+  }
+
+  get holdsLease(): boolean {
+    return this.#lease.isHeld;
   }
 
   async #stop(): Promise<void> {
     this.#ended = true;
     this.#timer?.cancel();
-    this.#lease?.cancel();
+    this.#lease.stop();
     await this.#renewing;
     await this.#task;
   }
@@ -196,9 +199,9 @@ export class ClusterMember implements Cluster {
       else {
         if (renewed.renewals <= this.#renewals) throw lostHistory(database.name, 'the last lease');
         this.#renewals = renewed.renewals;
-        this.#leaseRunsFrom(askedAt);
+        this.#lease.runsFrom(askedAt);
         if (this.#isOut) this.#do(() => this.#joinAnew());
-        else if (this.#silent) this.#do(() => this.#hearAgain());
+        else if (this.#lease.isSilent) this.#do(() => this.#hearAgain());
         else if (this.#wantsShare) this.#do(() => this.#takeShare());
         else if (renewed.othersOver && isSteady) this.#do(() => this.#endOthers());
       }
@@ -263,21 +266,7 @@ export class ClusterMember implements Cluster {
   /** Others may have led meanwhile: first we hear of that. */
   async #hearAgain(): Promise<void> {
     await this.metadata.propose(() => ({ changes: [], answer: undefined }));
-    this.#setSilent(false);
-  }
-
-  /** It was asked for then, so it does not end before we think so. */
-  #leaseRunsFrom(askedAt: number): void {
-    const { clock, leaseMs } = this.#options;
-    this.#lease?.cancel();
-    const left = Math.max(0, askedAt + leaseMs - clock.monotonic());
-    this.#lease = clock.setTimer(left, () => this.#setSilent(true));
-  }
-
-  #setSilent(silent: boolean): void {
-    if (silent === this.#silent) return;
-    this.#silent = silent;
-    this.#onSilence(silent);
+    this.#lease.heardAgain();
   }
 
   /** The data folder and where it lies: a copy of it has its id as well, and its process may be alive. */
@@ -335,7 +324,7 @@ export class ClusterMember implements Cluster {
     this.#session = id;
     this.#secret = secret;
     this.#renewals = 0;
-    this.#leaseRunsFrom(askedAt);
+    this.#lease.runsFrom(askedAt);
     return [];
   }
 

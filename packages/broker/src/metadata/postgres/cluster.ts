@@ -54,6 +54,8 @@ export interface Cluster {
    * leads.
    */
   onSilence(callback: (silent: boolean) => void): void;
+  /** False from the moment on that the lease may have ended, until the silence is over. */
+  readonly holdsLease: boolean;
 }
 
 /**

@@ -174,6 +174,7 @@ export class SimulatedMachines implements SimulatedBrokers {
         place: 's3://simulated',
         join: ([broker]) => metadata.join(broker!),
         onSilence: (callback) => metadata.onSilence(callback),
+        holdsLease: () => metadata.holdsLease,
         ready: async () => {},
         leave: () => metadata.leave(),
         close: () => logs.close().then(() => metadata.close()),

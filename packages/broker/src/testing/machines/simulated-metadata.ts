@@ -156,6 +156,10 @@ export class MetadataMember implements MetadataStore {
     this.#onSilence = callback;
   }
 
+  get holdsLease(): boolean {
+    return this.#metadata.scheduler.clock.monotonic() - this.heardAtMs <= LEASE_MS;
+  }
+
   /** An orderly end: others lead at once. */
   async leave(): Promise<void> {
     await this.#travel();
@@ -217,8 +221,7 @@ export class MetadataMember implements MetadataStore {
         this.#metadata.join(this);
       }
     }
-    const silentMs = this.#metadata.scheduler.clock.monotonic() - this.heardAtMs;
-    if (silentMs > LEASE_MS) this.#onSilence(true);
+    if (!this.holdsLease) this.#onSilence(true);
     else if (this.image === this.#metadata.image) this.#onSilence(false);
     this.#later({ minMs: RENEWAL_MS, maxMs: RENEWAL_MS }, () => void this.#renew());
   }

@@ -1,4 +1,4 @@
-// What a coordinator that was replaced without hearing of it says of committed offsets.
+// What a broker that was replaced without hearing of it says of offsets: those of groups, and the ends of partitions.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
@@ -8,6 +8,9 @@ import {
   offsetFetchRequest,
   offsetFetchResponse,
 } from '@moldau/protocol/generated/offset-fetch.ts';
+import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/generated/list-offsets.ts';
+import { ask } from '../ask.ts';
+import { createTopic, fetch, leaderOf } from '../calls.ts';
 import { findCoordinator } from '../group-calls.ts';
 import { LEASE_MS } from './simulated-metadata.ts';
 import { SimulatedMachines } from './simulated-machines.ts';
@@ -26,14 +29,40 @@ test('it refuses in the oldest version too, which has no error code for the whol
       const coordinator = await machines.connect(found.nodeId);
       const topics = [newOffsetFetchRequestTopic({ name: 'clicks', partitionIndexes: [0] })];
       const request = newOffsetFetchRequest({ groupId: 'group', topics });
-      const ask = () => coordinator.request(offsetFetchRequest, offsetFetchResponse, request, 1);
-      const errorOf = async () => (await ask()).topics[0]?.partitions[0]?.errorCode;
+      const offsets = () => coordinator.request(offsetFetchRequest, offsetFetchResponse, request, 1);
+      const errorOf = async () => (await offsets()).topics[0]?.partitions[0]?.errorCode;
       while ((await errorOf()) !== ErrorCode.NONE) await machines.sleep(10);
 
       // Its metadata stand still; what it asks the sequencer is answered.
       machines.process(found.nodeId)!.metadata.cut();
       await machines.sleep(LEASE_MS + 100);
       assert.equal(await errorOf(), ErrorCode.NOT_COORDINATOR);
+    })(),
+  );
+});
+
+test('a leader whose lease has ended tells of no end, and takes the position of no reader away', async () => {
+  const machines = new SimulatedMachines({ seed: 1, machines: 3 });
+  await machines.scheduler.run(
+    (async () => {
+      await machines.startAll();
+      const first = await machines.connect();
+      await createTopic(first, 'clicks', 1, {}, 3);
+      const leader = await machines.connect(await leaderOf(machines, first, 'clicks', 0));
+      const latest = { topics: [{ name: 'clicks', partitions: [{ partitionIndex: 0, timestamp: -1 }] }] };
+      const errorOfEnd = async (version: number) => {
+        const { topics } = await ask(leader, listOffsetsRequest, listOffsetsResponse, latest, version);
+        return topics[0]?.partitions[0]?.errorCode;
+      };
+      const errorAt = async (offset: number) => (await fetch(leader, 'clicks', offset)).errorCode;
+
+      // It cannot know that the others are no better off.
+      for (const machine of [0, 1, 2]) machines.cutOff(machine);
+      await machines.sleep(LEASE_MS + 100);
+      assert.equal(await errorOfEnd(5), ErrorCode.OFFSET_NOT_AVAILABLE);
+      assert.equal(await errorOfEnd(4), ErrorCode.LEADER_NOT_AVAILABLE);
+      assert.equal(await errorAt(1), ErrorCode.NOT_LEADER_OR_FOLLOWER);
+      assert.equal(await errorAt(0), ErrorCode.NONE);
     })(),
   );
 });
