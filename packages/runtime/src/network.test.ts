@@ -163,6 +163,17 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
       assert.ok(Buffer.from(room).equals(sent.subarray(0, room.length)));
     }));
 
+  it('copies nothing that fits into the room', () =>
+    withPair(async ({ client, atServer }) => {
+      const room = new Uint8Array(10);
+      atServer.room = () => room;
+      for (const length of [1, 2]) {
+        client.write([Buffer.from([length])]);
+        await atServer.until((end) => end.length === length);
+      }
+      assert.equal(room[0], 2);
+    }));
+
   it('knows both ends', () =>
     withPair(async ({ client, server }) => {
       assert.equal(client.remote.host, '127.0.0.1');
@@ -204,6 +215,23 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
       atServer.onData = () => {};
       server.resume();
       await atServer.until((end) => end.length === 300_000);
+    }));
+
+  it('hands out all that was sent before the end, in order, to who pauses again and again', () =>
+    withPair(async ({ client, server, atClient, atServer }) => {
+      // The last words of a handshake have come, too: they would meet a closed socket.
+      server.write([Buffer.from('x')]);
+      await atClient.until((end) => end.length === 1);
+      const sent = Buffer.from(Array.from({ length: 500_000 }, (_, at) => at % 251));
+      atServer.onData = () => server.pause();
+      client.write([sent]);
+      client.end();
+      while (atServer.closes === 0) {
+        const { length } = atServer;
+        server.resume();
+        await atServer.until((end) => end.length > length || end.closes > 0);
+      }
+      assert.ok(atServer.bytes.equals(sent));
     }));
 
   it('sends what was written before it ends, and closes both ends in order', () =>

@@ -28,7 +28,10 @@ export class NodeConnection implements Connection {
 
   attach(socket: net.Socket): void {
     this.#socket = socket;
-    if ((socket as unknown as SocketInside).encrypted === true) this.#pieces = new PiecewiseWrites(socket);
+    if ((socket as unknown as SocketInside).encrypted === true) {
+      this.#pieces = new PiecewiseWrites(socket);
+      socket.on('data', (bytes: Uint8Array) => this.received(bytes));
+    }
     // Asked now: once the connection is over they cannot be told any more.
     this.#remote = { host: plainHost(socket.remoteAddress), port: socket.remotePort ?? 0 };
     this.#local = { host: plainHost(socket.localAddress), port: socket.localPort ?? 0 };
@@ -43,12 +46,19 @@ export class NodeConnection implements Connection {
   onread(shared: Uint8Array): net.OnReadOpts {
     return {
       // Node asks before the first read and after every one.
-      buffer: () => this.handler?.room?.() ?? shared,
+      buffer: () => (this.#holdsBack ? shared : (this.handler?.room?.() ?? shared)),
       callback: (count, filled) => {
-        this.received(filled.subarray(0, count));
+        const bytes = filled.subarray(0, count);
+        if (this.#holdsBack) return this.#socket.push(Buffer.from(bytes));
+        this.received(bytes);
         return true;
       },
     };
+  }
+
+  /** TLS decrypts all that it has read, whoever pauses meanwhile. The rest waits in the socket's own queue, in front of its end, and comes as `data`. */
+  get #holdsBack(): boolean {
+    return this.#pieces !== undefined && (this.#socket.isPaused() || this.#socket.readableLength > 0);
   }
 
   received(bytes: Uint8Array): void {

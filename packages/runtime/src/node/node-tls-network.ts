@@ -14,12 +14,11 @@ import type { Address, Connection, ConnectionHandler, Dialer } from '../network.
 import { abandonWith } from './abandon-socket.ts';
 import { NodeConnection } from './node-connection.ts';
 import { securedPeer } from './secure-socket.ts';
+import { TLS_RECORD_BYTES } from './server-tls-socket.ts';
 
 /** Options of node:tls, but for where to connect to. */
 export type NodeTlsOptions = Omit<tls.ConnectionOptions, 'host' | 'port' | 'path' | 'socket' | 'onread'>;
 
-/** The largest record of TLS. */
-const READ_BUFFER_BYTES = 16 * 1024;
 /** Connections that are silent for this long are probed by TCP, so that a peer that vanished is noticed. */
 const KEEP_ALIVE_MS = 60_000;
 
@@ -49,7 +48,7 @@ export class NodeTlsNetwork implements Dialer {
         secureContext: this.#context,
         host,
         port,
-        onread: connection.onread(Buffer.allocUnsafeSlow(READ_BUFFER_BYTES)),
+        onread: connection.onread(Buffer.allocUnsafeSlow(TLS_RECORD_BYTES)),
       } as tls.ConnectionOptions);
       socket.setNoDelay(true);
       socket.setKeepAlive(true, KEEP_ALIVE_MS);

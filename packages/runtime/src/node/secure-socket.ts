@@ -7,6 +7,7 @@ import type net from 'node:net';
 import type tls from 'node:tls';
 import type { ListenerTls, SecuredPeer } from '../network.ts';
 import type { NodeConnection } from './node-connection.ts';
+import { serverTlsSocket } from './server-tls-socket.ts';
 
 const BINDING_LABEL = 'EXPORTER-Channel-Binding';
 const BINDING_BYTES = 32;
@@ -14,8 +15,7 @@ const BINDING_BYTES = 32;
 const ALERT = Buffer.from([21, 3, 3, 0, 2, 2, 10]);
 
 export function secure(accepted: net.Socket, connection: NodeConnection, options: ListenerTls): void {
-  const { TLSSocket } = process.getBuiltinModule('node:tls');
-  const socket = new TLSSocket(accepted, {
+  const socket = serverTlsSocket(accepted, connection, {
     isServer: true,
     secureContext: options.context(),
     requestCert: options.clientAuth !== 'none',
@@ -31,12 +31,11 @@ export function secure(accepted: net.Socket, connection: NodeConnection, options
     const certificate = options.clientAuth === 'none' ? undefined : socket.getPeerX509Certificate();
     const problem = certificate === undefined ? null : verifyError(socket);
     if (problem !== null) {
-      socket.destroy(new Error(`the client's certificate is not trusted: ${problem.message}`));
+      connection.destroy(new Error(`the client's certificate is not trusted: ${problem.message}`));
       return;
     }
     connection.secured = securedPeer(socket, certificate?.raw);
   });
-  socket.on('data', (bytes: Uint8Array) => connection.received(bytes));
 }
 
 export const securedPeer = (socket: tls.TLSSocket, certificate: Uint8Array | undefined): SecuredPeer => ({
