@@ -1,4 +1,8 @@
 // Reads a part of one partition that is in rows and objects, by way of the cache.
+//
+// Must stay true: a batch that does not fit ends the read. Whoever got a later one instead would take the gap for one of compaction, and never come back.
+import { batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
+
 import { LogError, type LogSlice, type ReadLimits } from '../partition-log.ts';
 import { NOTHING, sliceOf } from '../piece.ts';
 import type { PieceOwner, ReadCache } from './read-cache.ts';
@@ -22,7 +26,7 @@ export function readStored(
   if (piece === undefined) return loadSlice(cache, log, offset, limits);
   const { slice, complete } = sliceOf(piece, offset, limits);
   if (complete) cache.readAhead(log, piece, log.storedEnd);
-  return slice.byteLength > 0 ? slice : loadSlice(cache, log, piece.toOffset, limits);
+  return hasBatchFrom(piece, offset) ? slice : loadSlice(cache, log, piece.toOffset, limits);
 }
 
 async function loadSlice(
@@ -38,12 +42,18 @@ async function loadSlice(
     if (piece === undefined) return NOTHING;
     const { slice, complete } = sliceOf(piece, offset, limits);
     if (complete) cache.readAhead(log, piece, log.storedEnd);
+    const isFound = hasBatchFrom(piece, offset);
     if (known === undefined) piece.memory?.release();
-    // Compaction may have left nothing of the last offsets of a piece.
-    if (slice.byteLength > 0 || piece.starts.length > 0) return slice;
+    if (isFound) return slice;
     offset = piece.toOffset;
   }
   return NOTHING;
+}
+
+/** Compaction may have left nothing of the last offsets of a piece. */
+function hasBatchFrom({ bytes, starts }: StoredPiece, offset: number): boolean {
+  const last = starts.at(-1);
+  return last !== undefined && batchLastOffset(bytes, last) >= offset;
 }
 
 async function load(cache: ReadCache, log: StoredLog, offset: number): Promise<StoredPiece | undefined> {

@@ -1,0 +1,52 @@
+// What holds of reads in both engines, wherever the batches lie and whatever was read before.
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import fc from 'fast-check';
+import { ClusterWorld } from './cluster/shared-log-fixture.ts';
+import { LogWorld } from './local/log-fixture.ts';
+import { KB, basesOf, batchAt, range } from './log-fixture.ts';
+
+const LITTLE_MEMORY = { tailMaxBytes: 2 * KB, readCacheBytes: 16 * KB, readAheadBytes: 2 * KB };
+
+const ENGINES = {
+  async embedded() {
+    const world = await LogWorld.start({ ...LITTLE_MEMORY, flushBytes: 0 });
+    return { world, log: await world.open() };
+  },
+  async cluster() {
+    const world = new ClusterWorld({ ...LITTLE_MEMORY, firstReadBytes: 2 * KB, inlineMaxBytes: KB });
+    return { world, log: await world.start().lead(0) };
+  },
+};
+
+const BATCHES = 20;
+const someSizes = fc.array(fc.constantFrom(100, 700, 1500), { minLength: BATCHES, maxLength: BATCHES });
+const someReads = fc.array(
+  fc.record({
+    offset: fc.nat(BATCHES - 1),
+    maxBytes: fc.constantFrom(0, 100, 1000, 5000),
+    atLeastOneBatch: fc.boolean(),
+    upToOffset: fc.oneof(fc.nat(BATCHES), fc.constant(Infinity)),
+  }),
+  { minLength: 50, maxLength: 50 },
+);
+
+for (const [name, open] of Object.entries(ENGINES)) {
+  test(`${name}: a read leaves no batch out, also where that does not fit and a later one would`, () =>
+    fc.assert(
+      fc.asyncProperty(someSizes, someReads, async (sizes, reads) => {
+        const { world, log } = await open();
+        for (const size of sizes) {
+          log.append([batchAt(log.endOffset, { size })]);
+          await world.settle(150);
+        }
+        for (const { offset, ...limits } of reads) {
+          const bases = basesOf(await world.run(Promise.resolve(log.read(offset, limits))));
+          assert.deepEqual(bases, range(offset, offset + bases.length));
+          const fits = limits.atLeastOneBatch || sizes[offset]! <= limits.maxBytes;
+          assert.equal(bases.length > 0, fits && offset < limits.upToOffset);
+        }
+      }),
+      { numRuns: 20, endOnFailure: true },
+    ));
+}
