@@ -24,7 +24,7 @@ import { tlsScenario } from './scenario-tls.ts';
 import { transactionsScenario } from './scenario-transactions.ts';
 import type { Bench, Scenario } from './scenario.ts';
 import { kafka, kafkaCluster, kafkaFsync } from './system-kafka.ts';
-import { moldau, moldauCluster, moldauInstalled, moldauThroughNpm } from './system-moldau.ts';
+import { moldau, moldauBefore, moldauCluster, moldauInstalled, moldauThroughNpm } from './system-moldau.ts';
 import type { System } from './system.ts';
 
 const root = resolve(import.meta.dirname, '..');
@@ -75,7 +75,8 @@ function systems(options: Options, home: KafkaHome): System[] {
     moldauCluster(root),
     kafkaCluster(home),
   ];
-  return known.filter(({ name }) => options.systems.includes(name));
+  const chosen = known.filter(({ name }) => options.systems.includes(name));
+  return options.before === undefined ? chosen : [...chosen, moldauBefore(resolve(options.before))];
 }
 
 /** librdkafka needs a C compiler; where there is none, what does not need librdkafka is still measured. */
@@ -117,7 +118,8 @@ async function measure(
   const wanted = SCENARIOS.filter(({ groups }) => groups.some((group) => bench.wants(group)));
   for (let round = 1; round <= options.rounds; round++) {
     for (const scenario of wanted) {
-      for (const system of list) {
+      // Who comes second finds the disk still busy with what the first has left.
+      for (const system of round % 2 === 1 ? list : list.toReversed()) {
         const cores = await coresInUse();
         otherWork.push(cores);
         const noise = cores > NOISY_CORES ? ` (NOISY: other programs use ${number(cores, 1)} cores)` : '';

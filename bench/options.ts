@@ -8,6 +8,7 @@ export const USAGE = `npm run bench [-- OPTION...]
   --only GROUP,...     of ${GROUPS.join(', ')}
   --systems NAME,...   of moldau, kafka, kafka-fsync (the last two: as shipped; log.flush.interval.messages=1), which are all by default,
                        and moldau-cluster, kafka-cluster (three brokers each)
+  --before DIR         also the Moldau of another checkout, as moldau-before: what a change has done
   --rounds N           how often everything is measured; medians are reported (3; 1 with --quick)
   --scale F            the amounts by this factor (1; 0.25 with --quick)
   --out DIR            where the table, the raw figures and the chart go (bench/results)
@@ -33,6 +34,7 @@ const MOST_ROUNDS = 50;
 export interface Options {
   readonly groups: readonly Group[];
   readonly systems: readonly SystemName[];
+  readonly before: string | undefined;
   readonly rounds: number;
   readonly scale: number;
   readonly out: string | undefined;
@@ -89,6 +91,7 @@ function parse(args: readonly string[]) {
         quick: { type: 'boolean', default: false },
         only: text,
         systems: text,
+        before: text,
         rounds: text,
         scale: text,
         out: text,
@@ -111,6 +114,7 @@ export function parseOptions(args: readonly string[]): Options {
   return {
     groups: choose('--only', values.only, GROUPS),
     systems: values.systems === undefined ? BY_DEFAULT : choose('--systems', values.systems, SYSTEMS),
+    before: values.before,
     rounds: rounds(values.rounds, values.quick),
     scale: scale(values.scale, values.quick),
     out: values.out,

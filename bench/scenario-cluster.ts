@@ -1,14 +1,18 @@
-// What only a cluster has: how long a writer waits when the broker that leads dies, and, where records lie in PostgreSQL and an object store, what a GB of them takes
-// there.
+// What one wants to know of a cluster: how quickly old and new records are read, whether many partitions cost more than few, what a GB takes in PostgreSQL and
+// the object store where records lie there, and how long a writer waits when the broker that leads dies. A single broker takes part as far as it can.
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from '@moldau/client';
-import type { Figure } from './measurement.ts';
+import { median, type Figure } from './measurement.ts';
 import { listenerOn } from './process-tree.ts';
-import { withDataDir, withServer, type Bench, type Scenario } from './scenario.ts';
+import { throughput, withCpu, withDataDir, withServer, type Bench, type Scenario } from './scenario.ts';
 import type { Server } from './system.ts';
 
 const RECORD_BYTES = 1_024;
 const RECORDS = 1_000_000;
+/** So few that every system has them in memory, and so quickly read that it is done several times. */
+const HOT_RECORDS = 20_000;
+const HOT_READS = 5;
+const PARTITIONS = [10, 1_000];
 /** PostgreSQL tells its counters a second late, and small rows are merged within a few. */
 const SETTLED_MS = 15_000;
 const WARMUP_RECORDS = 500;
@@ -16,33 +20,79 @@ const WARMUP_RECORDS = 500;
 export const clusterScenario: Scenario = {
   name: 'cluster',
   groups: ['cluster'],
-  run: async (system, bench) => {
-    if (!system.name.endsWith('-cluster')) return [];
-    return withDataDir(bench.dataDir, () =>
-      withServer(system, bench.dataDir, async (server) => [
-        ...(await storage(server, bench)),
-        {
-          group: 'cluster',
-          row: 'the leader is killed',
-          metric: 'takeOverMs',
-          value: await takeOver(server),
-        },
-      ]),
-    );
-  },
+  run: (system, bench) =>
+    withDataDir(bench.dataDir, () =>
+      withServer(system, bench.dataDir, async (server) => {
+        const figures = await onePartition(server, bench);
+        for (const partitions of PARTITIONS)
+          figures.push(...(await manyPartitions(server, bench, partitions)));
+        if (!system.name.endsWith('-cluster')) return figures;
+        const value = await takeOver(server);
+        return [...figures, { group: 'cluster', row: 'the leader is killed', metric: 'takeOverMs', value }];
+      }),
+    ),
 };
 
-async function storage(server: Server, bench: Bench): Promise<Figure[]> {
-  const before = await server.stored?.();
-  if (before === undefined) return [];
-  await bench.java.createTopic(server.address, 'stored', 1);
+async function onePartition(server: Server, bench: Bench): Promise<Figure[]> {
+  const { address } = server;
+  const load = bench.librdkafka();
   const records = Math.ceil(RECORDS * bench.scale);
-  await bench.librdkafka().produce(server.address, 'stored', RECORD_BYTES, records);
-  await delay(SETTLED_MS);
-  const after = (await server.stored?.()) ?? before;
+  const row = 'librdkafka, 1 KB, 1 partition';
+  for (const topic of ['cold', 'hot']) await bench.java.createTopic(address, topic, 1);
+  const figures = await written(server, row, records, () =>
+    load.produce(address, 'cold', RECORD_BYTES, records),
+  );
+  const cold = await load.consume(address, 'cold', records);
+  await load.produce(address, 'hot', RECORD_BYTES, HOT_RECORDS);
+  const hot: number[] = [];
+  while (hot.length < HOT_READS) hot.push(await load.consume(address, 'hot', HOT_RECORDS));
+  return [...figures, rate(`${row}: read cold`, cold), rate(`${row}: read hot`, median(hot))];
+}
+
+async function manyPartitions(server: Server, { java, scale }: Bench, partitions: number): Promise<Figure[]> {
+  const topic = `of-${partitions}`;
+  const records = Math.ceil(RECORDS * scale);
+  const row = `Java, 1 KB, ${partitions.toLocaleString('en')} partitions`;
+  const load = { topic, records, recordSize: RECORD_BYTES, warmupRecords: Math.floor(records / 3) };
+  await java.createTopic(server.address, topic, partitions);
+  const produce = async () => (await java.produce(server.address, load)).recordsPerSecond;
+  const figures = await written(server, row, records, produce);
+  return [...figures, rate(`${row}: read cold`, await java.consume(server.address, topic, records))];
+}
+
+const rate = (row: string, value: number): Figure => ({
+  group: 'cluster',
+  row,
+  metric: 'recordsPerSecond',
+  value,
+});
+
+/** What it costs, with the merging that follows. @param produce resolves to records a second */
+async function written(
+  server: Server,
+  what: string,
+  records: number,
+  produce: () => Promise<number>,
+): Promise<Figure[]> {
+  const row = `${what}: written`;
+  const before = await server.stored?.();
+  const { result, cpu } = await withCpu(server, async () => {
+    const recordsPerSecond = await produce();
+    if (before !== undefined) await delay(SETTLED_MS);
+    return recordsPerSecond;
+  });
+  const figures = throughput('cluster', row, {
+    records,
+    recordSize: RECORD_BYTES,
+    recordsPerSecond: result,
+    cpu,
+  });
+  const after = await server.stored?.();
+  if (before === undefined || after === undefined) return figures;
   const gigabytes = (records * RECORD_BYTES) / 1e9;
-  const at = { group: 'cluster', row: 'librdkafka, 1 KB, 1 partition: stored' } as const;
+  const at = { group: 'cluster', row } as const;
   return [
+    ...figures,
     { ...at, metric: 'putsPerGb', value: (after.objectsWritten - before.objectsWritten) / gigabytes },
     { ...at, metric: 'rowsPerGb', value: (after.rows - before.rows) / gigabytes },
   ];

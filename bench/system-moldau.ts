@@ -40,6 +40,11 @@ export function moldau(root: string, nodeFlags: readonly string[] = []): System 
   };
 }
 
+/** That of another checkout, in which everything is installed. */
+export function moldauBefore(root: string): System {
+  return { ...moldau(root), name: 'moldau-before', title: 'Moldau before the change' };
+}
+
 /** Started with `npm start`, as a person would: npm stays, and its memory is counted. */
 export function moldauThroughNpm(root: string): System {
   return {

@@ -14,7 +14,13 @@ export const LOAD_CORE = '1';
 
 const HOST = '127.0.0.1';
 
-export type SystemName = 'moldau' | 'kafka' | 'kafka-fsync' | 'moldau-cluster' | 'kafka-cluster';
+export type SystemName =
+  | 'moldau'
+  | 'moldau-before'
+  | 'kafka'
+  | 'kafka-fsync'
+  | 'moldau-cluster'
+  | 'kafka-cluster';
 
 export interface Server {
   /** host:port */
