@@ -9,6 +9,7 @@ import {
   type FetchRequest,
   type FetchResponse,
 } from '@moldau/protocol/generated/fetch.ts';
+import { Partition } from '../partition/partition.ts';
 import { batchOf, batchOffsetsIn, inOnePiece, recordsIn } from '../testing/batches.ts';
 import {
   createTopic,
@@ -22,6 +23,7 @@ import {
 } from '../testing/calls.ts';
 import type { SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate, type ClusterOptions, type SimulatedCluster } from '../testing/simulated-cluster.ts';
+import { MAX_MISFITS } from './fetch/read-targets.ts';
 
 interface Setting {
   readonly cluster: SimulatedCluster;
@@ -404,4 +406,19 @@ test('old segments, behind a restart, are read as the tail is', () =>
       );
     }
     assert.deepEqual(read, written);
+  }));
+
+test('partitions are not read one after the other for the last few bytes of an answer', (t) =>
+  withTopic(async ({ consumer, producer }) => {
+    await createTopic(producer, 'wide', 50);
+    const partitions = Array.from({ length: 50 }, (_, partition) =>
+      newFetchPartition({ partition, partitionMaxBytes: 10_000 }),
+    );
+    for (const { partition } of partitions)
+      await produce(producer, 'wide', batchOf(['x'.repeat(1000)]), { partition });
+    const reads = t.mock.method(Partition.prototype, 'read').mock;
+    const topics = [newFetchTopic({ topic: 'wide', partitions })];
+    const answer = await sendFetch(consumer, newFetchRequest({ maxBytes: 2500, topics }));
+    assert.equal(Object.values(values(answer)).flat().length, 2);
+    assert.equal(reads.callCount(), 2 + MAX_MISFITS);
   }));

@@ -51,6 +51,12 @@ export interface FetchPass {
 /** Reading so much, and sending it, takes a good part of a millisecond: forty readers that ask at once don't get it in one pass of the event loop. */
 const LARGE_READ_BYTES = 256 * 1024;
 
+/**
+ * When the next batch of so many partitions was too large for the rest of an answer, that is full. To learn the same of a thousand others, each would have to be read
+ * from disk or object store.
+ */
+export const MAX_MISFITS = 4;
+
 export const NOTHING_READ: FetchPass = { reads: [], byteLength: 0, urgent: false, full: false };
 
 const EMPTY: LogSlice = { buffers: [], byteLength: 0 };
@@ -66,6 +72,7 @@ export async function readTargets(
   let byteLength = 0;
   let urgent = false;
   let full = false;
+  let misfits = 0;
   let done = 0;
   for (const target of targets) {
     done += 1;
@@ -80,7 +87,7 @@ export async function readTargets(
     const { partition, read } = checked;
     const upToOffset = limits.readCommitted ? partition.lastStableOffset : partition.highWatermark;
     const room = Math.min(target.maxBytes, limits.maxBytes - byteLength);
-    if (target.fetchOffset >= upToOffset || (room <= 0 && byteLength > 0)) {
+    if (target.fetchOffset >= upToOffset || (room <= 0 && byteLength > 0) || misfits === MAX_MISFITS) {
       full ||= target.fetchOffset < upToOffset && limits.maxBytes <= byteLength;
       reads.push(read);
       continue;
@@ -96,11 +103,16 @@ export async function readTargets(
     reads.push({ ...read, ...outcome });
     urgent ||= outcome.error !== ErrorCode.NONE;
     byteLength += outcome.slice.byteLength;
+    if (byteLength > 0 && room < target.maxBytes && isMisfit(outcome)) misfits += 1;
     if (outcome.slice.byteLength >= LARGE_READ_BYTES) await limits.pause();
     full ||= room < target.maxBytes && (outcome.slice.byteLength === 0 || endOf(outcome.slice) < upToOffset);
   }
   return { reads, byteLength, urgent, full };
 }
+
+/** Of a partition that has records for the reader: none of them came, for want of room. */
+export const isMisfit = ({ error, slice }: Pick<TargetRead, 'error' | 'slice'>): boolean =>
+  error === ErrorCode.NONE && slice.byteLength === 0;
 
 /** Lets go of what the pass has read: it was answered, or will not be. */
 export function releasePass(pass: FetchPass): void {

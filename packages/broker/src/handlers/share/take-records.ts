@@ -12,7 +12,7 @@ import type { PartitionImage } from '../../image/image.ts';
 import type { AcquiredRange } from '../../share/delivery.ts';
 import type { SharePartition } from '../../share/share-partition.ts';
 import type { SessionPartition, ShareSession } from '../../share/share-sessions.ts';
-import { readSlice } from '../fetch/read-targets.ts';
+import { MAX_MISFITS, isMisfit, readSlice } from '../fetch/read-targets.ts';
 import type { RequestContext, Services } from '../services.ts';
 import { batchesOf, bytesOf } from './read-share.ts';
 import { readableShare } from './share-session-request.ts';
@@ -111,6 +111,7 @@ async function read(
   const failed: TakenRecords[] = [];
   const reads: Read[] = [];
   let byteLength = 0;
+  let misfits = 0;
   // Others may get their turn meanwhile.
   const partitions = session.partitions.values().toArray();
   for (const partition of partitions) {
@@ -136,12 +137,13 @@ async function read(
     shares.add(share);
     const fromOffset = share.nextOffset;
     const room = maxBytes - byteLength;
-    if (fromOffset === undefined || room <= 0) continue;
+    if (fromOffset === undefined || room <= 0 || misfits === MAX_MISFITS) continue;
     const readLimits = { maxBytes: room, atLeastOneBatch: byteLength === 0, upToOffset: share.deliveredTo };
     const found = await readSlice(services, share.partition, fromOffset, readLimits, share.readsCommitted);
     if (found.error !== ErrorCode.NONE) fail(found.error);
     reads.push({ partition, share, image: led.image, fromOffset, ...found });
     byteLength += found.slice.byteLength;
+    if (byteLength > 0 && fromOffset < share.deliveredTo && isMisfit(found)) misfits += 1;
   }
   return { shares, failed, reads, byteLength };
 }

@@ -3,6 +3,7 @@
 //
 // Must stay true: all pieces together stay below `readCacheBytes` (but for the one just read), those read ahead below half of it; whoever reads at the tail
 // never comes here.
+import { PiecesAhead } from '../pieces-ahead.ts';
 import type { SharedLogSettings } from './settings.ts';
 import type { StoredBatches, StoredPiece } from './stored-batches.ts';
 
@@ -16,19 +17,13 @@ export interface PieceOwner {
   readonly number: number;
 }
 
-interface Ahead {
-  readonly offset: number;
-  readonly piece: Promise<StoredPiece | undefined>;
-}
-
 export class ReadCache {
   readonly #stored: Pick<StoredBatches, 'read'>;
   readonly #maxBytes: number;
-  readonly #maxAhead: number;
   /** In order of use, the least recent first. */
   readonly #pieces = new Map<StoredPiece, PieceOwner>();
   readonly #byOwner = new Map<PieceOwner, StoredPiece[]>();
-  readonly #ahead = new Map<PieceOwner, Ahead>();
+  readonly #ahead: PiecesAhead<PieceOwner, StoredPiece>;
   #bytes = 0;
 
   constructor(
@@ -37,7 +32,7 @@ export class ReadCache {
   ) {
     this.#stored = stored;
     this.#maxBytes = settings.readCacheBytes;
-    this.#maxAhead = Math.max(1, Math.floor(settings.readCacheBytes / settings.readAheadBytes / 2));
+    this.#ahead = new PiecesAhead(settings);
   }
 
   /** The piece that has `offset`, if it is here. */
@@ -58,11 +53,9 @@ export class ReadCache {
    * cache may have dropped it by then. @throws LogError (rejects) CORRUPT, IO
    */
   async load(owner: PieceOwner, offset: number): Promise<StoredPiece | undefined> {
-    const ahead = this.#ahead.get(owner);
-    if (ahead?.offset === offset) {
-      // Whoever comes next reads by himself, unless he finds it here.
-      this.#ahead.delete(owner);
-      const piece = await ahead.piece;
+    const ahead = this.#ahead.take(owner, offset);
+    if (ahead !== undefined) {
+      const piece = await ahead;
       if (piece !== undefined) return this.#keepForCaller(owner, piece);
     }
     const before = this.#byOwner.get(owner)?.findLast(({ toOffset }) => toOffset === offset);
@@ -73,29 +66,14 @@ export class ReadCache {
   /** The piece has been read to its end: fetches what follows, below `endOffset`. */
   readAhead(owner: PieceOwner, piece: StoredPiece, endOffset: number): void {
     const offset = piece.toOffset;
-    if (offset >= endOffset || this.#ahead.get(owner)?.offset === offset) return;
-    if (this.find(owner, offset) !== undefined) return;
-    const next = this.#stored.read(owner.number, offset, piece).catch(() => undefined);
-    this.#dropAhead(owner);
-    this.#ahead.set(owner, { offset, piece: next });
-    // With many partitions the next piece of each would be more than the cache is for all of them.
-    for (const [oldest] of this.#ahead) {
-      if (this.#ahead.size <= this.#maxAhead) break;
-      this.#dropAhead(oldest);
-    }
-  }
-
-  /** What was read ahead is not asked for. */
-  #dropAhead(owner: PieceOwner): void {
-    const ahead = this.#ahead.get(owner);
-    this.#ahead.delete(owner);
-    void ahead?.piece.then((piece) => piece?.memory?.release());
+    if (offset >= endOffset || this.find(owner, offset) !== undefined) return;
+    this.#ahead.begin(owner, offset, () => this.#stored.read(owner.number, offset, piece));
   }
 
   forget(owner: PieceOwner): void {
     // Each leaves the list meanwhile.
     for (const piece of this.#byOwner.get(owner)?.slice() ?? []) this.#drop(piece);
-    this.#dropAhead(owner);
+    this.#ahead.drop(owner);
   }
 
   #keepForCaller(owner: PieceOwner, piece: StoredPiece): StoredPiece {

@@ -4,6 +4,7 @@
 // Must stay true: a piece holds whole, checked batches of one segment; all pieces together stay below `readCacheBytes` (but for the one
 // just read), and those read ahead below half of it.
 import { LogError } from '../../partition-log.ts';
+import { PiecesAhead } from '../../pieces-ahead.ts';
 import { ReusedMemory } from '../../reused-memory.ts';
 import { readPiece, type Piece } from './piece.ts';
 import type { Segment } from './segment.ts';
@@ -12,30 +13,22 @@ import type { LocalLogSettings } from '../settings.ts';
 
 /** So many finished segments keep their indexes in memory: 5 MB each at 1 GB and the default density. */
 const MAX_INDEXED_SEGMENTS = 8;
-/** So at most one piece in so many is read in vain. */
-const OLDEST_GIVES_WAY_EVERY = 32;
 
 export class ReadCache {
   readonly #settings: LocalLogSettings;
   readonly #memory: ReusedMemory;
-  /** Pieces read ahead and not asked for yet, at most: half as much as the cache holds. */
-  readonly #maxAhead: number;
   /** In order of use, the least recent first. */
   readonly #pieces = new Set<Piece>();
   readonly #bySegment = new Map<Segment, Piece[]>();
-  readonly #ahead = new Map<
-    Segment,
-    { readonly position: number; readonly piece: Promise<Piece | undefined> }
-  >();
+  readonly #ahead: PiecesAhead<Segment, Piece>;
   /** Segments whose indexes are in memory because they were read, the least recent first. */
   readonly #indexed = new Set<Segment>();
-  #refusedAhead = 0;
   #bytes = 0;
 
   constructor(settings: LocalLogSettings) {
     this.#settings = settings;
     this.#memory = new ReusedMemory(settings.readCacheBytes / 4);
-    this.#maxAhead = Math.max(1, Math.floor(settings.readCacheBytes / settings.readAheadBytes / 2));
+    this.#ahead = new PiecesAhead(settings);
   }
 
   get bytes(): number {
@@ -63,10 +56,9 @@ export class ReadCache {
   async load(segment: Segment, offset: number): Promise<Piece | undefined> {
     const pieces = this.#bySegment.get(segment);
     const before = pieces?.find((piece) => piece.lastOffset + 1 === offset);
-    const ahead = this.#ahead.get(segment);
-    if (before !== undefined && ahead?.position === before.filePosition) {
-      this.#ahead.delete(segment);
-      const piece = await ahead.piece;
+    const ahead = before && this.#ahead.take(segment, before.filePosition);
+    if (ahead !== undefined) {
+      const piece = await ahead;
       if (piece !== undefined && piece.lastOffset >= offset) return this.#keepForCaller(piece);
       piece?.memory?.release();
     }
@@ -79,41 +71,15 @@ export class ReadCache {
 
   /** The piece has been read to its end: fetches what follows. */
   readAhead(piece: Piece): void {
-    const { segment } = piece;
-    const position = piece.filePosition;
-    if (position >= segment.written.size || this.#ahead.get(segment)?.position === position) return;
-    if (this.find(segment, piece.lastOffset + 1) !== undefined) return;
-    this.#dropAhead(segment);
-    if (!this.#findPlaceAhead()) return;
-    const next = this.#read(segment, behind(piece), piece.lastOffset + 1).catch(() => undefined);
-    this.#ahead.set(segment, { position, piece: next });
-  }
-
-  /**
-   * With many partitions the next piece of each would be more than the cache is for all of them. They are read in turn, so the oldest piece is the one
-   * that is asked for next: it gives way only now and then, as its reader may have left.
-   */
-  #findPlaceAhead(): boolean {
-    if (this.#ahead.size < this.#maxAhead) return true;
-    this.#refusedAhead = (this.#refusedAhead + 1) % OLDEST_GIVES_WAY_EVERY;
-    if (this.#refusedAhead > 0) return false;
-    const [oldest] = this.#ahead.keys();
-    this.#dropAhead(oldest!);
-    return true;
-  }
-
-  /** What was read ahead of a segment is not asked for. */
-  #dropAhead(segment: Segment): void {
-    const ahead = this.#ahead.get(segment);
-    if (ahead === undefined) return;
-    this.#ahead.delete(segment);
-    void ahead.piece.then((piece) => piece?.memory?.release());
+    const { segment, filePosition, lastOffset } = piece;
+    if (filePosition >= segment.written.size || this.find(segment, lastOffset + 1) !== undefined) return;
+    this.#ahead.begin(segment, filePosition, () => this.#read(segment, behind(piece), lastOffset + 1));
   }
 
   forget(segment: Segment): void {
     // Each leaves the list meanwhile.
     for (const piece of this.#bySegment.get(segment)?.slice() ?? []) this.#drop(piece);
-    this.#dropAhead(segment);
+    this.#ahead.drop(segment);
     this.#indexed.delete(segment);
   }
 
