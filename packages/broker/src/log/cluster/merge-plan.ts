@@ -5,6 +5,10 @@
 //                               ^-------- become one --------^    (300 K is not more than all behind it, 2 MB is)
 import type { UnmergedRow } from './upkeep.ts';
 
+const RESTING_MIN_ROWS = 4;
+/** A larger row is read well enough where it lies. */
+const SMALL_ROW_BYTES = 1024 * 1024;
+
 export interface MergeLimits {
   /** A merged row has at most so many bytes. */
   readonly mergedMaxBytes: number;
@@ -36,4 +40,33 @@ export function rowsToMerge(
     return rows.slice(first, to);
   }
   return undefined;
+}
+
+/** The same of a partition that is not written any more: a few rows are worth it, too, if they are small. */
+export function restingRowsToMerge(
+  rows: readonly UnmergedRow[],
+  limits: MergeLimits,
+): readonly UnmergedRow[] | undefined {
+  const many = rowsToMerge(rows, limits);
+  if (many !== undefined) return many;
+  const lastLarge = rows.findLastIndex(({ level, length }) => level === 0 && length > SMALL_ROW_BYTES);
+  return rowsToMerge(rows.slice(lastLarge + 1), { ...limits, mergeMinRows: RESTING_MIN_ROWS });
+}
+
+/** In their order, as many together as have `maxBytes` at most; a larger one stays alone. */
+export function packed<Run extends { readonly length: number }>(
+  runs: readonly Run[],
+  maxBytes: number,
+): Run[][] {
+  const packs: Run[][] = [];
+  let bytes = Infinity;
+  for (const run of runs) {
+    if (bytes + run.length > maxBytes) {
+      packs.push([]);
+      bytes = 0;
+    }
+    packs.at(-1)!.push(run);
+    bytes += run.length;
+  }
+  return packs;
 }

@@ -2,12 +2,15 @@
 import type { ObjectStore } from '@moldau/runtime';
 
 import { sideBySide } from '../side-by-side.ts';
+import { packed } from './merge-plan.ts';
 import { objectKey } from './object-ids.ts';
 import type { UnmergedRow, Upkeep } from './upkeep.ts';
 
 /** Bytes between two rows that are read along, since another request costs more. */
 const GAP_BYTES = 128 * 1024;
 const AT_ONCE = 4;
+/** An answer of PostgreSQL is taken in without a pause: commits get in between two of them. */
+const INLINE_BYTES_AT_ONCE = 512 * 1024;
 
 interface Range {
   readonly object: string;
@@ -23,8 +26,10 @@ export async function readSources(
 ): Promise<ReadonlyMap<UnmergedRow, Uint8Array>> {
   const found = new Map<UnmergedRow, Uint8Array>();
   const inline = rows.filter(({ object }) => object === undefined);
-  const bytes = inline.length === 0 ? [] : await upkeep.inlineBytes(inline);
-  for (const [i, row] of inline.entries()) found.set(row, bytes[i] ?? new Uint8Array(0));
+  for (const some of packed(inline, INLINE_BYTES_AT_ONCE)) {
+    const bytes = await upkeep.inlineBytes(some);
+    for (const [i, row] of some.entries()) found.set(row, bytes[i] ?? new Uint8Array(0));
+  }
   await sideBySide(rangesOf(rows), AT_ONCE, async ({ object, start, end, rows: own }) => {
     const range = await objects.get(objectKey(object), { start, length: end - start });
     for (const row of own)

@@ -65,6 +65,23 @@ describe('merging', () => {
     }
   });
 
+  it('takes few rows, too, once a partition has come to rest', async () => {
+    const world = new ClusterWorld({ mergeIntervalMs: 500 });
+    const log = await world.start().lead(0);
+    const stored = () => world.sequencer.partitions[0]!.rows;
+    for (let commit = 0; commit < 10; commit++) {
+      appendMany(log, 1, { size: 30 * KB });
+      await world.settle(500);
+    }
+    assert(stored().every(({ level }) => level === 0));
+    await world.settle(2000);
+    assert.deepEqual(
+      stored().map(({ length, object }) => [length, object !== undefined]),
+      [[300 * KB, true]],
+    );
+    assert.deepEqual(await readAll(world, await world.start().lead(0, 1)), range(0, 10));
+  });
+
   it('begins to read a long row near the offset', async () => {
     const world = new ClusterWorld({ mergeMinRows: 4, mergeIntervalMs: 500, firstReadBytes: 64 * KB });
     const log = await world.start().lead(0);

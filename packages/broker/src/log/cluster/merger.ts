@@ -3,6 +3,8 @@
 //   rows of many partitions, in objects where they lie mixed      one object in which each partition's batches lie together
 //   object a: [p1][p2][p3]   b: [p1][p3]   inline: [p2][p2]   ->   [p1 p1][p2 p2 p2][p3 p3], and one row for each
 //
+// While a partition is written, rows wait until they are many. When it comes to rest no more will come: then a few are merged, too, or they would lie scattered for good.
+//
 // Sources are read object by object, not row by row. A crash leaves everything as it was, and an object that the sweeper finds.
 //
 // Must stay true: memory is what one merge takes (`mergedMaxBytes` and the gaps between what is wanted); every batch is checked before what it came from goes.
@@ -11,7 +13,7 @@ import { batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
 
 import { Slices } from '../compaction/slices.ts';
 import type { LogLogger } from '../log-logger.ts';
-import { rowsToMerge, type MergeLimits } from './merge-plan.ts';
+import { packed, restingRowsToMerge, rowsToMerge, type MergeLimits } from './merge-plan.ts';
 import { writeObject, type ObjectIds } from './object-ids.ts';
 import { RowParts } from './row-parts.ts';
 import { checkedRow } from './stored-batches.ts';
@@ -24,6 +26,8 @@ export interface MergeMember {
   readonly gone: boolean;
   /** Rows that commits have made since the last merge, as far as it is known. */
   unmergedRows: number;
+  /** What was committed since it was last merged at rest. */
+  bytesSinceRest: number;
 }
 
 export interface MergerParts {
@@ -44,6 +48,8 @@ export interface MergerParts {
 
 /** So many partitions are looked at together. */
 const MEMBERS_AT_ONCE = 100;
+/** A partition with fewer new bytes does not come to rest, it trickles. */
+const LEAST_RESTING_BYTES = 128 * 1024;
 
 /** The rows of one partition that become one. */
 interface Run {
@@ -56,6 +62,8 @@ export class Merger {
   readonly #parts: MergerParts;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
+  /** `bytesSinceRest` of each, as of the run before. */
+  readonly #seen = new WeakMap<MergeMember, number>();
   #stopped = false;
   /** Rows that went, for tests and metrics. */
   mergedRows = 0;
@@ -91,12 +99,29 @@ export class Merger {
   async run(): Promise<void> {
     const { sequencer, settings } = this.#parts;
     await sequencer.settle();
-    const due = [...this.#parts.members()].filter((member) => member.unmergedRows >= settings.mergeMinRows);
-    due.sort((one, other) => other.unmergedRows - one.unmergedRows);
+    // By number, as they lie in objects.
+    const all = [...this.#parts.members()].sort((one, other) => one.number - other.number);
+    const resting = all.filter((member) => this.#hasComeToRest(member));
+    await this.#mergeAll(resting, restingRowsToMerge);
+    for (const member of resting) member.bytesSinceRest -= this.#seen.get(member)!;
+    await this.#mergeAll(
+      all.filter(({ unmergedRows }) => unmergedRows >= settings.mergeMinRows),
+      rowsToMerge,
+    );
+  }
+
+  #hasComeToRest(member: MergeMember): boolean {
+    const before = this.#seen.get(member);
+    this.#seen.set(member, member.bytesSinceRest);
+    return before === member.bytesSinceRest && before >= LEAST_RESTING_BYTES;
+  }
+
+  async #mergeAll(due: readonly MergeMember[], choose: typeof rowsToMerge): Promise<void> {
+    const { settings } = this.#parts;
     for (let from = 0; from < due.length; from += MEMBERS_AT_ONCE) {
       let members = due.slice(from, from + MEMBERS_AT_ONCE);
       while (members.length > 0 && !this.#stopped) {
-        const runs = await this.#plan(members);
+        const runs = await this.#plan(members, choose);
         // Those that have something may have more behind it.
         members = runs.map(({ member }) => member);
         for (const together of packed(runs, settings.mergedMaxBytes)) {
@@ -106,12 +131,12 @@ export class Merger {
     }
   }
 
-  async #plan(members: readonly MergeMember[]): Promise<Run[]> {
+  async #plan(members: readonly MergeMember[], choose: typeof rowsToMerge): Promise<Run[]> {
     const rows = new Map<number, UnmergedRow[]>(members.map(({ number }) => [number, []]));
     for (const row of await this.#parts.upkeep.unmerged([...rows.keys()])) rows.get(row.number)?.push(row);
     return members.flatMap((member) => {
       const own = rows.get(member.number)!;
-      const merged = member.gone ? undefined : rowsToMerge(own, this.#parts.settings);
+      const merged = member.gone ? undefined : choose(own, this.#parts.settings);
       if (merged === undefined) {
         // What is there now is not worth it.
         member.unmergedRows = 0;
@@ -164,19 +189,4 @@ export class Merger {
     if ((await upkeep.replace({ rows: replacing, inline, object })) === 'done')
       this.mergedRows += replacing.reduce((sum, { replaces }) => sum + replaces - 1, 0);
   }
-}
-
-/** Runs that are merged together: as many as fit into one object. */
-function packed(runs: readonly Run[], maxBytes: number): Run[][] {
-  const packs: Run[][] = [];
-  let bytes = Infinity;
-  for (const run of runs) {
-    if (bytes + run.length > maxBytes) {
-      packs.push([]);
-      bytes = 0;
-    }
-    packs.at(-1)!.push(run);
-    bytes += run.length;
-  }
-  return packs;
 }

@@ -30,7 +30,7 @@ const UNMERGED: Statement = {
 const INLINE_BYTES: Statement = {
   name: 'log_inline_bytes',
   text: `
-    select asked.ordinality, b.bytes
+    select asked.ordinality, encode(b.bytes, 'base64') as bytes
     from unnest($1::int[], $2::bigint[]) with ordinality as asked (partition_id, base_offset)
     join batches b using (partition_id, base_offset)
     where b.bytes is not null
@@ -210,11 +210,11 @@ export class PostgresUpkeep implements Upkeep {
   async inlineBytes(
     rows: readonly { readonly number: number; readonly baseOffset: number }[],
   ): Promise<readonly Uint8Array[]> {
-    const found = await this.#database.query<{ bytes: Uint8Array }>(INLINE_BYTES, [
+    const found = await this.#database.query<{ bytes: string }>(INLINE_BYTES, [
       rows.map(({ number }) => number),
       rows.map(({ baseOffset }) => baseOffset),
     ]);
-    return found.map(({ bytes }) => bytes);
+    return found.map(({ bytes }) => Buffer.from(bytes, 'base64'));
   }
 
   async replace({ rows, inline, object, abortMarkers }: Replacement): Promise<ReplaceOutcome> {

@@ -66,6 +66,7 @@ export class SharedPartitionLog
   uploads = 0;
   /** What the owner before has left is looked at once. */
   unmergedRows = Infinity;
+  bytesSinceRest = 0;
   startOffset: number;
   endOffset: number;
   durableEndOffset: number;
@@ -158,6 +159,7 @@ export class SharedPartitionLog
     tail.durable = upTo;
     tail.written = upTo;
     this.unmergedRows += 1;
+    this.bytesSinceRest += bytes;
     this.#context.memory.committed(this, upTo);
     this.#context.memory.written(bytes);
     this.#observer.durable(this.durableEndOffset);
