@@ -9,7 +9,7 @@
 import type { CommitHead, CommitRow, StoredRow } from './sequencer.ts';
 
 const ENTRY_BYTES = 36;
-const ROW_BYTES = 256 * 1024;
+export const ROW_BYTES = 256 * 1024;
 
 export interface JournalPlace {
   readonly writer: string;

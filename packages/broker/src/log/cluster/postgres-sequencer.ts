@@ -25,6 +25,7 @@ import {
   encodeEntries,
   type JournalEntry,
   type JournalPiece,
+  type JournalPlace,
   type NotedCommit,
   type Settlement,
 } from './journal.ts';
@@ -49,6 +50,7 @@ import {
   FOLLOW,
   IS_LED,
   JOURNAL,
+  JOURNAL_ENDS,
   MOVE_START,
   LOOK,
   NOTED,
@@ -209,10 +211,14 @@ export class PostgresSequencer implements SequencerTables {
     return { turn: rows[0]!.turn, held };
   }
 
-  async journal(writer?: string): Promise<readonly JournalEntry[]> {
-    const rows = await this.#database.query<JournalRow>(JOURNAL, [writer ?? null, JOURNAL_BYTES]);
-    return rows.map(({ writer: by, turn, objects, entries, bytes }) => ({
-      writer: by,
+  journalEnds(): Promise<readonly JournalPlace[]> {
+    return this.#database.query<JournalPlace>(JOURNAL_ENDS);
+  }
+
+  async journal(upTo: JournalPlace): Promise<readonly JournalEntry[]> {
+    const rows = await this.#database.query<JournalRow>(JOURNAL, [upTo.writer, upTo.turn, JOURNAL_BYTES]);
+    return rows.map(({ writer, turn, objects, entries, bytes }) => ({
+      writer,
       turn,
       rows: decodeEntries(entries, objects.split(' ')),
       bytes: Buffer.from(bytes, 'base64'),

@@ -4,7 +4,7 @@
 //   journal   what was committed and not settled yet: no other method but `journal` finds it
 //
 // Must stay true: a commit names the turn, and does nothing when it is another one; a partition has one writer at a time.
-import type { JournalEntry, JournalPiece, NotedCommit, Settlement } from './journal.ts';
+import type { JournalEntry, JournalPiece, JournalPlace, NotedCommit, Settlement } from './journal.ts';
 import type { CommitRow, Ends, OpenedPartition, Owned, PartitionToOpen, Sequencer } from './sequencer.ts';
 
 export interface SequencerTables extends Omit<Sequencer, 'open' | 'claim' | 'commit' | 'follow'> {
@@ -18,8 +18,10 @@ export interface SequencerTables extends Omit<Sequencer, 'open' | 'claim' | 'com
   claim(writer: string, asked: readonly Owned[]): Promise<Turn>;
   /** Notes rows in the journal. They count from then on. */
   commit(writer: string, turn: number, noted: NotedRows): Promise<Noted>;
-  /** The oldest commits in the journal, in order: of this writer, or of all. */
-  journal(writer?: string): Promise<readonly JournalEntry[]>;
+  /** Of each writer that has commits in the journal, the last one. */
+  journalEnds(): Promise<readonly JournalPlace[]>;
+  /** The oldest commits of a writer in the journal, in order, up to this one at most. */
+  journal(upTo: JournalPlace): Promise<readonly JournalEntry[]>;
   /** Puts rows in place of commits in the journal, all of them or none. */
   settle(settlement: Settlement): Promise<SettleOutcome>;
   /** Rows and journal of some partitions at one moment: of the journal what their writers have committed behind these turns. */

@@ -123,7 +123,9 @@ await onBothKinds('sequencer', (begin) => {
     ]);
     assert.deepEqual(await texts(read, 2), ['c', object], 'another time');
     assert.deepEqual(await ends(read, also), [5, 2], 'what was committed before somebody read it');
-    assert.equal((await world.tables.journal()).length, 3);
+    const [last] = await world.tables.journalEnds();
+    assert.equal((await world.tables.journal(last!)).length, 3);
+    assert.equal((await world.tables.journal({ ...last!, turn: last!.turn - 1 })).length, 2);
     await sequencer.commit(group({ to: also, from: 2, texts: ['!'] }));
     assert.deepEqual(await ends(read, also), [5, 3]);
     assert.deepEqual(await texts(also, 0), ['yz', '!']);

@@ -17,7 +17,13 @@ import type {
   Start,
   StoredRow,
 } from './sequencer.ts';
-import { storedRow, type JournalEntry, type JournalPiece, type Settlement } from './journal.ts';
+import {
+  storedRow,
+  type JournalEntry,
+  type JournalPiece,
+  type JournalPlace,
+  type Settlement,
+} from './journal.ts';
 import type {
   Followed,
   HeldPartition,
@@ -218,9 +224,13 @@ export class SimulatedSequencer implements SequencerTables {
     return { done: true, lostObjects };
   }
 
-  async journal(writer?: string): Promise<readonly JournalEntry[]> {
+  async journalEnds(): Promise<readonly JournalPlace[]> {
+    return [...new Map(this.entries.map(({ writer, turn }) => [writer, { writer, turn }])).values()];
+  }
+
+  async journal(upTo: JournalPlace): Promise<readonly JournalEntry[]> {
     return this.entries
-      .filter((entry) => writer === undefined || entry.writer === writer)
+      .filter(({ writer, turn }) => writer === upTo.writer && turn <= upTo.turn)
       .slice(0, JOURNAL_ROWS);
   }
 

@@ -158,18 +158,23 @@ export const COMMIT: Statement = {
            (select string_agg(wanted.id::text, ' ') from unnest($3::uuid[]) as wanted (id) where wanted.id not in (select id from intents)) as lost`,
 };
 
-/** $1 a writer, or null: all; $2 until so many bytes are reached, where each row counts a KB more: settling takes time for each. */
+export const JOURNAL_ENDS: Statement = {
+  name: 'log_journal_ends',
+  text: `select writer, max(turn) as turn from journal group by writer`,
+};
+
+/** $1 a writer, $2 its last turn that is wanted; $3 until so many bytes are reached, where each row counts a KB more: settling takes time for each. */
 export const JOURNAL: Statement = {
   name: 'log_journal',
   text: `
     with near as (
       select writer, turn, sum(octet_length(bytes) + 28 * octet_length(entries)) over earlier as before
-      from journal where $1::uuid is null or writer = $1::uuid
+      from journal where writer = $1::uuid and turn <= $2::bigint
       window earlier as (order by writer, turn rows between unbounded preceding and 1 preceding)
     )
     select writer, turn, array_to_string(objects, ' ') as objects, entries, encode(bytes, 'base64') as bytes
     from journal join near using (writer, turn)
-    where coalesce(before, 0) < $2::bigint
+    where coalesce(before, 0) < $3::bigint
     order by writer, turn`,
 };
 

@@ -17,7 +17,7 @@ import type { AbortedTransaction } from '../aborted-transaction.ts';
 import { LogError } from '../partition-log.ts';
 import { Serial } from '../serial.ts';
 import { FollowedJournal } from './followed-journal.ts';
-import { settlementOf, type JournalEntry } from './journal.ts';
+import { ROW_BYTES, settlementOf, type JournalEntry, type JournalPlace } from './journal.ts';
 import type { HeldPartition, SequencerTables } from './sequencer-tables.ts';
 import type {
   Claim,
@@ -42,6 +42,8 @@ import { DEFAULT_SHARED_LOG_SETTINGS } from './settings.ts';
 /** What a row counts besides its bytes: those that name objects stay as many as they are, others come together. */
 const BYTES_OF_ROW = 100;
 const BYTES_OF_OBJECT_ROW = 1000;
+/** With room for the commit that goes over it, which would make a row of its own. */
+const NEARLY_FULL_BYTES = 0.9 * ROW_BYTES;
 
 interface Unsettled {
   readonly entries: JournalEntry[];
@@ -120,7 +122,7 @@ export class TurnSequencer implements Sequencer {
 
   async claim(asked: readonly Owned[]): Promise<ReadonlyMap<number, Claim>> {
     await this.#tables.endTurn(this.#writer);
-    await this.settleAll(this.#writer);
+    await this.#settleUpTo({ writer: this.#writer, turn: Number.MAX_SAFE_INTEGER });
     const { turn, held } = await this.#tables.claim(this.#writer, asked);
     this.#turn = turn;
     this.#claimedAt = turn;
@@ -187,8 +189,10 @@ export class TurnSequencer implements Sequencer {
     const { entries } = this.#unsettled;
     entries.push(entry);
     this.#unsettled.bytes += weightOf(entry);
+    // Once rows are nearly full nothing is gained by waiting, and commits wait behind a large settlement in PostgreSQL's log.
+    const dueBytes = Math.min(this.#settleBytes, this.#unsettled.from.size * NEARLY_FULL_BYTES);
     // What fails now is tried again, at the latest by who reads.
-    if (this.#unsettled.bytes >= this.#settleBytes && this.#settling.entries.length === 0)
+    if (this.#unsettled.bytes >= dueBytes && this.#settling.entries.length === 0)
       this.settle().catch(() => {});
   }
 
@@ -200,7 +204,7 @@ export class TurnSequencer implements Sequencer {
       this.#unsettled = newUnsettled();
       try {
         const isDone = await this.#settle(this.#settling.entries);
-        if (!isDone) await this.settleAll(this.#writer);
+        if (!isDone) await this.#settleUpTo(this.#settling.entries.at(-1)!);
       } catch (error) {
         if (error instanceof LogError) this.#failure = error;
         this.#unsettled = joined(this.#settling, this.#unsettled);
@@ -211,12 +215,16 @@ export class TurnSequencer implements Sequencer {
     });
   }
 
-  /** The same of all that the journal has now, or of what a writer has there. */
-  async settleAll(writer?: string): Promise<void> {
+  /** The same of all that the journal has now. Not of what comes meanwhile: in a busy cluster that has no end. */
+  async settleAll(): Promise<void> {
+    for (const last of await this.#tables.journalEnds()) await this.#settleUpTo(last);
+  }
+
+  async #settleUpTo(last: JournalPlace): Promise<void> {
     for (;;) {
-      const entries = await this.#tables.journal(writer);
+      const entries = await this.#tables.journal(last);
       if (entries.length === 0) return;
-      await this.#settle(entries);
+      if ((await this.#settle(entries)) && entries.at(-1)!.turn === last.turn) return;
     }
   }
 

@@ -31,6 +31,7 @@ export function databaseFaults(): DatabaseFaults {
       take: COMMIT,
       open: COMMIT,
       endTurn: COMMIT,
+      journalEnds: QUERY,
       journal: QUERY,
       claim: COMMIT,
       reserve: COMMIT,
