@@ -138,14 +138,14 @@ export class PeerConnection {
       drain: () => {},
       closed: (error) => {
         over = true;
-        if (own !== undefined) this.#options.ownConnections.closed(own.local);
+        if (own !== undefined) this.#options.ownConnections.closed(own);
         if (own === undefined || (this.#connection !== own && this.#loggingIn !== own)) return;
         this.#end('UNREACHABLE', error?.message ?? 'the connection ended');
       },
     };
     const opened = (connection: Connection): ConnectionHandler => {
       own = connection;
-      this.#options.ownConnections.opened(connection.local);
+      this.#options.ownConnections.opened(connection);
       return handler;
     };
     this.#options.network.connect(address, opened).then(

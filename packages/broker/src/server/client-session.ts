@@ -111,7 +111,7 @@ export class ClientSession implements ConnectionHandler, Peer {
 
   /** Asked for with the first request: by then a broker that has connected to this one knows its own end. */
   get principal(): string {
-    this.#isOwn ??= this.#options.ownConnections.has(this.remote);
+    this.#isOwn ??= this.#options.ownConnections.has(this.#connection);
     if (this.#isOwn) return BROKER_PRINCIPAL;
     const { user = ANONYMOUS } = this.connection.login;
     return user === ANONYMOUS ? this.#certified : user;
