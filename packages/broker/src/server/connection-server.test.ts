@@ -211,3 +211,20 @@ test('a request that cannot be answered gives its bytes back: the next client is
       assert.equal((await versions(client)).errorCode, ErrorCode.NONE);
     },
   ));
+
+test('requests behind a refused one hold no memory, however often somebody comes back', () =>
+  simulate(
+    { settings: ['queued.max.request.bytes=300000', 'socket.request.max.bytes=300000'] },
+    async (cluster) => {
+      const bytes = Buffer.concat([
+        framed(Buffer.alloc(0)),
+        ...Array.from({ length: 100 }, () => framed(whole)),
+      ]);
+      for (let i = 0; i < 200; i++) {
+        (await cluster.connect()).sendBytes(bytes);
+        await cluster.sleep(10);
+      }
+      const client = await cluster.connect();
+      for (let i = 0; i < 3; i++) assert.equal((await versions(client)).errorCode, ErrorCode.NONE);
+    },
+  ));

@@ -104,3 +104,10 @@ test('of many requests at once the first starts, the others take turns with thos
   t.receive('m5');
   assert.deepEqual(t.take(), ['start m5']);
 });
+
+test('what comes behind the request that has ended the connection is given back at once', () => {
+  const t = transcript();
+  t.pipeline.close();
+  t.receive('m1');
+  assert.deepEqual([t.take(), t.pipeline.depth], [['free 4'], 0]);
+});

@@ -77,6 +77,8 @@ export class RequestPipeline {
   }
 
   receive(received: Received): void {
+    // It came in one piece with a request that has ended the connection.
+    if (this.#closed) return this.#finish(received);
     this.#waiting.push(received);
     this.#pump();
   }
