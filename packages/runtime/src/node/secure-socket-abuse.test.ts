@@ -1,0 +1,66 @@
+// What a client can do behind the handshake without sending a single request.
+import assert from 'node:assert/strict';
+import { createCipheriv, createHmac } from 'node:crypto';
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { Duplex } from 'node:stream';
+import { test } from 'node:test';
+import { connect as connectSecurely, createSecureContext } from 'node:tls';
+import { testAuthority } from '../testing/test-certificates.ts';
+import { NodeNetwork } from './node-network.ts';
+
+const authority = testAuthority();
+const options = { skip: authority === undefined && 'needs openssl', timeout: 30_000 };
+
+/** Why the listener ends a connection to which these bytes are written behind the handshake, past TLS. */
+async function endOf(bytesOf: (secret: Buffer) => Buffer): Promise<string> {
+  const context = createSecureContext(authority!.sign('/CN=server'));
+  const ended = Promise.withResolvers<Error | undefined>();
+  const handler = { data: () => {}, drain: () => {}, closed: ended.resolve };
+  const tls = { context: () => context, clientAuth: 'none' } as const;
+  const listener = await new NodeNetwork().listen({ host: '127.0.0.1', port: 0 }, () => handler, tls);
+  const raw = connect(listener.address).on('error', () => {});
+  const socket = new Duplex({
+    read: () => {},
+    write: (bytes: Buffer, _, done) => void raw.write(bytes, done),
+  });
+  raw.on('data', (bytes) => socket.push(bytes));
+  const client = connectSecurely({ socket, rejectUnauthorized: false, ciphers: 'TLS_AES_128_GCM_SHA256' });
+  let secret = '';
+  client.on(
+    'keylog',
+    (line) => (secret ||= /^CLIENT_TRAFFIC_SECRET_0 \w+ (\w+)/.exec(String(line))?.[1] ?? ''),
+  );
+  await once(client, 'session');
+  raw.pause().write(bytesOf(Buffer.from(secret, 'hex')));
+  const error = await ended.promise;
+  raw.destroy();
+  await listener.close();
+  return error?.message ?? '';
+}
+
+/** RFC 8446, 4.6.3 and 7.1. */
+function keyUpdates(first: Buffer, count: number): Buffer {
+  let secret = first;
+  const expand = (label: string, length: number): Buffer => {
+    const info = Buffer.from([0, length, label.length, ...Buffer.from(label), 0, 1]);
+    return createHmac('sha256', secret).update(info).digest().subarray(0, length);
+  };
+  const header = Buffer.from([23, 3, 3, 0, 22]);
+  const records = Array.from({ length: count }, () => {
+    const cipher = createCipheriv('aes-128-gcm', expand('tls13 key', 16), expand('tls13 iv', 12)).setAAD(
+      header,
+    );
+    secret = expand('tls13 traffic upd', 32);
+    return [header, cipher.update(Buffer.from([24, 0, 0, 1, 0, 22])), cipher.final(), cipher.getAuthTag()];
+  });
+  return Buffer.concat(records.flat());
+}
+
+test('what cannot be decrypted ends the connection, and is not kept', options, async () => {
+  assert.match(await endOf(() => Buffer.alloc(1000, 23)), /SSL/);
+});
+
+test('who changes his keys over and over is sent away', options, async () => {
+  assert.match(await endOf((secret) => keyUpdates(secret, 500)), /changes the keys/);
+});
