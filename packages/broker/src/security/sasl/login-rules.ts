@@ -16,6 +16,8 @@ import { plainExchange } from './plain.ts';
 import { scramExchange, type ScramHash } from './scram.ts';
 
 const NONCE_BYTES = 24;
+/** Users who do not exist look like one of the first so many who do. */
+const MODEL_USERS = 32;
 
 export interface LoginSurroundings extends TokenLoginSurroundings {
   readonly clock: Clock;
@@ -75,6 +77,14 @@ function beginOf(
   const tokens = new TokenLogins(mechanism, surroundings);
   const users = {
     pepper,
+    some(number: number) {
+      const all = image().scramCredentials.values();
+      const models = all
+        .filter((each) => each.mechanism === mechanism)
+        .take(MODEL_USERS)
+        .toArray();
+      return models[number % models.length];
+    },
     token: (id: string) => tokens.find(id),
     credential: (user: string) => image().scramCredentials.get(scramKey(user, mechanism)),
   };

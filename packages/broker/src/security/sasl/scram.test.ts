@@ -6,6 +6,7 @@ import { scramExchange, type ScramUsers } from './scram.ts';
 // RFC 7677, section 3: user "user", password "pencil".
 const users: ScramUsers = {
   pepper: Buffer.from('pepper'),
+  some: () => ({ ...users.credential('user')!, iterations: 8192 }),
   token: async () => undefined,
   credential: (user) =>
     user === 'user'
@@ -64,7 +65,7 @@ test('a proof that is changed, cut short, or of another exchange is refused', as
 
 test('somebody who does not exist is asked for a proof, always with the same salt, and refused only then', async () => {
   const [challenge] = await said('n,,n=nobody,r=x');
-  assert.match(challenge!, /^r=x.*,s=[A-Za-z0-9+/]{43}=,i=4096$/);
+  assert.match(challenge!, /^r=x.*,s=[A-Za-z0-9+/]{22}==,i=8192$/, 'like that of somebody who does');
   assert.deepEqual(await said('n,,n=nobody,r=x', FINAL), [challenge, 'refused']);
   assert.notEqual((await said('n,,n=another,r=x'))[0], challenge);
 });

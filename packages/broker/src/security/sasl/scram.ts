@@ -20,6 +20,8 @@ export interface ScramUsers {
   credential(user: string): Credential | undefined;
   /** Undefined: there is no such token, or it is over. */
   token(id: string): Promise<TokenLogin | undefined>;
+  /** That of some user, the same for the same number; undefined: there is none. */
+  some(number: number): Credential | undefined;
   /** A secret of this process, from which users who do not exist get their salt. */
   readonly pepper: Uint8Array;
 }
@@ -35,8 +37,9 @@ const FINAL = new RegExp(
 );
 /** What the client says it began with: no binding to the channel. */
 const HEADER = /^n,(?:a=[^,]+)?,$/;
-/** Of users who do not exist; the default of Kafka's tools and ours. */
+/** Where nobody exists; the defaults of our tools. */
 const USUAL_ITERATIONS = 4096;
+const USUAL_SALT_BYTES = 20;
 
 export function scramExchange(hash: ScramHash, users: ScramUsers, serverNonce: string): Exchange {
   let first: First | undefined;
@@ -79,20 +82,28 @@ async function begin(
   const token = byToken ? await users.token(user) : undefined;
   const credential = byToken ? token?.credential : users.credential(user);
   const unknown = createHmac(hash, users.pepper).update(user).digest();
-  const salt = credential?.salt ?? unknown.toString('base64');
+  const { salt, iterations } = credential ?? madeUp(users, unknown);
   const both = nonce + serverNonce;
   return {
     user,
     token,
     forWhom: groups['forWhom'] === undefined ? undefined : nameOf(groups['forWhom']),
     bare,
-    said: `r=${both},s=${salt},i=${credential?.iterations ?? USUAL_ITERATIONS}`,
+    said: `r=${both},s=${salt},i=${iterations}`,
     nonce: both,
     repeatedNonce: nonce + both,
     known: credential !== undefined,
     storedKey: credential === undefined ? unknown : Buffer.from(credential.storedKey, 'base64'),
     serverKey: credential === undefined ? unknown : Buffer.from(credential.serverKey, 'base64'),
   };
+}
+
+/** For somebody who does not exist: it looks like that of somebody who does. */
+function madeUp(users: ScramUsers, seed: Buffer): Pick<Credential, 'salt' | 'iterations'> {
+  const model = users.some(seed.readUInt32BE());
+  const outputLength = model === undefined ? USUAL_SALT_BYTES : Buffer.byteLength(model.salt, 'base64');
+  const salt = createHash('shake256', { outputLength }).update(seed).digest('base64');
+  return { salt, iterations: model?.iterations ?? USUAL_ITERATIONS };
 }
 
 function finish(hash: ScramHash, first: First, text: string): Step {
