@@ -4,7 +4,7 @@ import { openLocalLogStore } from './log/local/local-log-store.ts';
 import { brokersForRun } from './metadata/brokers-for-run.ts';
 import { openLocalMetadataStore } from './metadata/local/local-metadata-store.ts';
 import { newCluster } from './metadata/new-cluster.ts';
-import type { MetadataStore } from './metadata/metadata-store.ts';
+import { MetadataError, type MetadataStore } from './metadata/metadata-store.ts';
 import { EffectiveSettings } from './settings/effective-settings.ts';
 import type { OpenStorage, Storage, StorageOptions } from './storage.ts';
 import { Undo } from './undo.ts';
@@ -70,11 +70,19 @@ async function beginRun(
   metadata: MetadataStore,
   brokers: Parameters<Storage['join']>[0],
 ): Promise<void> {
-  await metadata.propose((image) => ({
-    changes: [
-      ...newCluster(image, random),
-      ...brokersForRun(image, brokers, { rebalance: settings.autoLeaderRebalanceEnable }),
-    ],
-    answer: undefined,
-  }));
+  let isAsBefore = false;
+  try {
+    await metadata.propose((image) => {
+      const changes = [
+        ...newCluster(image, random),
+        ...brokersForRun(image, brokers, { rebalance: settings.autoLeaderRebalanceEnable }),
+      ];
+      isAsBefore =
+        changes.length === 1 && JSON.stringify(brokers) === JSON.stringify([...image.brokers.values()]);
+      return { changes, answer: undefined };
+    });
+  } catch (error) {
+    // The disk is full. Reads are served all the same: only that there was one more run is not noted.
+    if (!(isAsBefore && error instanceof MetadataError && error.code === 'UNAVAILABLE')) throw error;
+  }
 }

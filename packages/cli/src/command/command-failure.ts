@@ -61,6 +61,8 @@ const UNREACHABLE_CODES = new Set([
 /** What to do about an error that came without a hint of its own. */
 const HINTS: Readonly<Record<string, string>> = {
   CONNECTION_FAILED: 'Is the broker running there? "moldau doctor" checks the way to it step by step.',
+  CORRUPT_MESSAGE:
+    'The log of the broker names the file. With a Moldau broker stopped, "moldau doctor --data <folder>" says what can be saved.',
   TIMED_OUT: 'A larger --timeout waits longer; "moldau doctor" tells whether all brokers answer.',
   SASL_AUTHENTICATION_FAILED: 'Check --sasl, --sasl-user and where the password comes from.',
   UNSUPPORTED_SASL_MECHANISM: "Choose one of the broker's mechanisms with --sasl.",

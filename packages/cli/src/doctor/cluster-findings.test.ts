@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { clockFinding, partitionFindings } from './cluster-findings.ts';
+import { clockFinding, partitionFindings, spaceFindings } from './cluster-findings.ts';
 
 const partition = (number: number, leader: number, isr: readonly number[]) => ({
   partition: number,
@@ -47,4 +47,10 @@ test('records from the future are told', () => {
   assert.equal(clockFinding(undefined, 0).verdict, 'ok');
   assert.equal(clockFinding({ topic: 'a', timestamp: 50_000 }, 0).verdict, 'ok');
   assert.match(clockFinding({ topic: 'a', timestamp: 3_600_000 }, 0).detail, /3600 s from the future/);
+});
+
+test('a disk that is full, but not a store that tells of no end', () => {
+  const verdicts = (usableBytes: number) =>
+    spaceFindings(1, [{ path: '/data', usableBytes }]).map(({ verdict }) => verdict);
+  assert.deepEqual([0, -1, 1e9].map(verdicts), [['failure'], [], []]);
 });

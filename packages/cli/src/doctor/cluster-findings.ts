@@ -1,4 +1,4 @@
-// What the cluster itself says, once it can be asked: partitions without a leader or with replicas behind, versions, clocks.
+// What the cluster itself says, once it can be asked: partitions without a leader or with replicas behind, full disks, versions, clocks.
 
 import { countOf } from '../output/number-text.ts';
 import type { TopicInfo } from '@moldau/client/cluster/cluster.ts';
@@ -7,6 +7,8 @@ import { failure, ok, warning, type Finding } from './finding.ts';
 /** Records that far in the future are taken for a wrong clock, in ms. */
 const CLOCK_TOLERANCE_MS = 60_000;
 const MOST_NAMES = 3;
+/** With less free space a Moldau broker whose disk was full takes no records. */
+const LEAST_FREE_MB = 64;
 
 export function partitionFindings(topics: readonly TopicInfo[]): readonly Finding[] {
   const all = topics.flatMap(({ name, partitions }) =>
@@ -58,6 +60,22 @@ function named(partitions: readonly { readonly place: string }[]): string {
     .slice(0, MOST_NAMES)
     .map(({ place }) => place)
     .join(', ')}${more}`;
+}
+
+/** Nothing where there is room, or where the broker does not tell (-1). */
+export function spaceFindings(
+  broker: number,
+  folders: readonly { readonly path: string; readonly usableBytes: number }[],
+): readonly Finding[] {
+  return folders
+    .filter(({ usableBytes }) => usableBytes >= 0 && usableBytes < LEAST_FREE_MB * 2 ** 20)
+    .map(({ path }) =>
+      failure(
+        'space',
+        `the disk of broker ${broker} is full: less than ${LEAST_FREE_MB} MB are free for ${path}`,
+        'Free space outside that folder, or enlarge the volume. Until then records may be refused.',
+      ),
+    );
 }
 
 /** `newest`: the greatest timestamp of records; undefined when there are none. */

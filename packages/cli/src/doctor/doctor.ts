@@ -13,7 +13,7 @@ import type { View } from '../output/output.ts';
 import type { Look, Terminal } from '../output/terminal.ts';
 import { gather } from '../values/count.ts';
 import { advertisedFinding, sharedAddressFindings } from './address-findings.ts';
-import { clockFinding, partitionFindings } from './cluster-findings.ts';
+import { clockFinding, partitionFindings, spaceFindings } from './cluster-findings.ts';
 import { failure, ok, skipped, type Finding, type Verdict } from './finding.ts';
 import { probeAddress } from './probe-address.ts';
 
@@ -111,8 +111,20 @@ async function examineCluster(
     if (known.has(`${broker.host}:${broker.port}`)) continue;
     findings.push(...(await probeAddress(broker.host, broker.port, tls, step)).findings);
   }
-  findings.push(...partitionFindings(topics), await clocks(context, topics), ...(await versions(context)));
+  findings.push(
+    ...partitionFindings(topics),
+    ...(await space(context)),
+    await clocks(context, topics),
+    ...(await versions(context)),
+  );
   return findings;
+}
+
+/** Who may not ask is told nothing of it. */
+async function space(context: CommandContext): Promise<readonly Finding[]> {
+  const { logDirs } = await context.admin();
+  const answers = await logDirs.describe('all', { ...context.call, partitions: [] }).catch(() => []);
+  return [...answers].flatMap(({ item, value = [] }) => spaceFindings(item, value));
 }
 
 async function clocks(context: CommandContext, topics: readonly TopicInfo[]): Promise<Finding> {

@@ -55,3 +55,7 @@ test('blank lines among JSON are counted and passed over; what is no UTF-8 is re
 test('who gives a value instead of a file is told where values come from', () => {
   assert.throws(() => totalBytes(['hello']), { hint: /echo hello \| moldau produce/ });
 });
+
+test('a folder is no file of records', () => {
+  assert.throws(() => totalBytes([folder]), /is a folder/);
+});

@@ -30,12 +30,16 @@ export interface SourceOptions {
   readonly onBadLine: ((where: string, problem: string) => void) | undefined;
 }
 
+/** For who gives a value where a file belongs. */
+const VALUE_HINT = 'A value comes from standard input: echo hello | moldau produce TOPIC';
+
 /** All bytes of the files; undefined where it cannot be known (standard input, pipes). */
 export function totalBytes(files: readonly string[]): number | undefined {
   if (files.length === 0) return undefined;
   let sum = 0;
   for (const file of files) {
     const stats = file === '-' ? undefined : statOf(file);
+    if (stats?.isDirectory() === true) throw usageFailure(`${file} is a folder, not a file.`, VALUE_HINT);
     if (stats?.isFile() !== true) return undefined;
     sum += stats.size;
   }
@@ -52,9 +56,7 @@ function statOf(file: string): Stats {
 
 function unreadable(error: unknown): Error {
   const { code, message } = error as NodeJS.ErrnoException;
-  // Whoever gives a value where a file belongs finds none.
-  const hint =
-    code === 'ENOENT' ? 'A value comes from standard input: echo hello | moldau produce TOPIC' : undefined;
+  const hint = code === 'ENOENT' ? VALUE_HINT : undefined;
   return usageFailure(`The file cannot be read: ${message}`, hint);
 }
 

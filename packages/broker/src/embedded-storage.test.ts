@@ -1,0 +1,20 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { batchOf } from './testing/batches.ts';
+import { createTopic, fetch, produce } from './testing/calls.ts';
+import { simulate } from './testing/simulated-cluster.ts';
+
+test('a broker starts and serves reads again and again on a disk that others keep full', () =>
+  simulate({}, async (cluster) => {
+    const client = await cluster.connect();
+    await createTopic(client, 'topic', 1);
+    await produce(client, 'topic', batchOf(['kept']));
+    await cluster.stop();
+    for (let start = 0; start < 50; start++) {
+      cluster.disk.setCapacity(0);
+      await cluster.start();
+      const { errorCode, highWatermark } = await fetch(await cluster.connect(), 'topic', 0);
+      assert.deepEqual([errorCode, highWatermark], [0, 1]);
+      cluster.processCrash();
+    }
+  }));
