@@ -177,7 +177,7 @@ function checkTarget(services: Services, target: FetchTarget, limits: FetchLimit
     lastStableOffset: partition.lastStableOffset,
     logStartOffset: partition.logStartOffset,
     diverging: undefined,
-    nearReplica: nearReplica(services, image, limits.rack),
+    nearReplica: nearReplica(services, partition.id.topic, image, limits.rack),
     slice: EMPTY,
     aborted: NONE_ABORTED,
   };

@@ -5,6 +5,7 @@
 //
 // Must stay true: it writes nothing; `endOffset` moves only over batches that were replayed, so that the last stable offset is right for all below.
 import { batchBaseOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
+import { DatabaseError } from '../../database/database.ts';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
 import { LeaderEpochs } from '../leader-epochs.ts';
 import {
@@ -117,7 +118,8 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
     fromOffset: number,
     upToOffset: number,
   ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]> {
-    return this.aborted.find(fromOffset, upToOffset);
+    const found = this.aborted.find(fromOffset, upToOffset);
+    return found instanceof Promise ? asLogErrors(() => found) : found;
   }
 
   append(): void {
@@ -152,5 +154,16 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
 
   #notLed(): LogError {
     return new LogError('FENCED', `${this.id.topic}-${this.id.partition} is only read here.`);
+  }
+}
+
+export async function asLogErrors<Result>(work: () => Promise<Result>): Promise<Result> {
+  try {
+    return await work();
+  } catch (error) {
+    if (!(error instanceof DatabaseError)) throw error;
+    throw new LogError('IO', `PostgreSQL does not say what others have written: ${error.message}`, {
+      cause: error,
+    });
   }
 }

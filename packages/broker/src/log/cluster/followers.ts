@@ -1,7 +1,6 @@
 // The partitions that this process only reads: opened as a new owner opens them, but without a claim, and brought up to date by one query for all.
-import { DatabaseError } from '../../database/database.ts';
-import { LogError, type FollowedLogs, type LogObserver, type PartitionId } from '../partition-log.ts';
-import { FollowedPartitionLog, type FollowedLogParts } from './followed-partition-log.ts';
+import type { FollowedLogs, LogObserver, PartitionId } from '../partition-log.ts';
+import { FollowedPartitionLog, asLogErrors, type FollowedLogParts } from './followed-partition-log.ts';
 import { replay } from './replay.ts';
 import type { StoredBatches } from './stored-batches.ts';
 
@@ -38,16 +37,5 @@ export class Followers implements FollowedLogs<FollowedPartitionLog> {
 
   close(log: FollowedPartitionLog): void {
     this.#parts.cache.forget(log);
-  }
-}
-
-async function asLogErrors<Result>(work: () => Promise<Result>): Promise<Result> {
-  try {
-    return await work();
-  } catch (error) {
-    if (!(error instanceof DatabaseError)) throw error;
-    throw new LogError('IO', `PostgreSQL does not say what others have written: ${error.message}`, {
-      cause: error,
-    });
   }
 }

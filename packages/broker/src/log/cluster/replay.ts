@@ -31,6 +31,8 @@ export async function replay(
         `Nothing is stored of partition ${number} from offset ${offset} on, though it ends at ${nextOffset}.`,
       );
     for (const at of piece.starts) {
+      // The leader has gone on since a follower has looked: that is replayed when it follows.
+      if (batchBaseOffset(piece.bytes, at) >= nextOffset) break;
       log.epochs.assign(batchLeaderEpoch(piece.bytes, at), batchBaseOffset(piece.bytes, at));
       observer.replay(piece.bytes, at);
     }

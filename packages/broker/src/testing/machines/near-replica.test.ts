@@ -78,6 +78,25 @@ test('a client of another rack, or of none, reads at the leader only', async () 
   );
 });
 
+test('a compacted topic is read at its leader, wherever the client is', async () => {
+  const machines = new SimulatedMachines({ seed: 1, machines: 2 });
+  await machines.scheduler.run(
+    (async () => {
+      await machines.startAll();
+      const client = await machines.connect();
+      await createTopic(client, TOPIC, 1, { 'cleanup.policy': 'compact' }, 2);
+      const leader = await leaderOf(machines, client, TOPIC, 0);
+      const rackId = machines.rackOf(1 - leader);
+      const atLeader = await fetch(await machines.connect(leader), TOPIC, 0, { rackId });
+      const near = await fetch(await machines.connect(1 - leader), TOPIC, 0, { rackId });
+      assert.deepEqual(
+        [atLeader.preferredReadReplica, near.errorCode],
+        [-1, ErrorCode.NOT_LEADER_OR_FOLLOWER],
+      );
+    })(),
+  );
+});
+
 const valuesOf = (data: PartitionData): string[] =>
   recordsIn(inOnePiece(data.records)).map(({ value }) => value);
 
