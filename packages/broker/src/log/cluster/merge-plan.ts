@@ -14,44 +14,61 @@ export interface MergeLimits {
   readonly mergedMaxBytes: number;
   /** Fewer rows than this are not worth it. */
   readonly mergeMinRows: number;
+  /** Merged rows up to this size stay in PostgreSQL. */
+  readonly mergedInlineMaxBytes: number;
 }
 
-/** The next rows of one partition to become one; undefined when there is nothing to do. `rows`: by offset, the merged ones first. */
-export function rowsToMerge(
-  rows: readonly UnmergedRow[],
-  limits: MergeLimits,
-): readonly UnmergedRow[] | undefined {
-  const { mergedMaxBytes, mergeMinRows } = limits;
+type Rows = readonly UnmergedRow[];
+
+/**
+ * The next rows of one partition to become one; undefined when there is nothing to do.
+ * @param rows by offset, the merged ones first
+ * @param isResting it is not written any more: to wait until rows are many is of no use
+ */
+export function rowsToMerge(rows: Rows, limits: MergeLimits, isResting = false): Rows | undefined {
   const firstUnmerged = rows.findLastIndex(({ level }) => level > 0) + 1;
-  for (let from = firstUnmerged; from + mergeMinRows <= rows.length; from++) {
-    let to = from;
-    let bytes = 0;
-    while (to < rows.length && bytes + rows[to]!.length <= mergedMaxBytes) bytes += rows[to++]!.length;
-    // Large rows may stay as they are.
-    if (to - from < mergeMinRows) continue;
-    let first = from;
-    while (first > 0 && first <= firstUnmerged) {
-      const { length, level } = rows[first - 1]!;
-      // What was compacted stays apart from what was not.
-      if (level === 2 || length > bytes || bytes + length > mergedMaxBytes) break;
-      bytes += length;
-      first -= 1;
-    }
-    return rows.slice(first, to);
+  for (let from = firstUnmerged; from < rows.length; from++) {
+    const fitting = fittingFrom(rows, from, limits);
+    const isMany = fitting.length >= limits.mergeMinRows;
+    const mayGrow = !isResting && from + fitting.length === rows.length;
+    if (!isMany && mayGrow) return undefined;
+    const chosen = isMany ? fitting : worthOfFew(fitting, limits, isResting);
+    if (chosen === undefined) continue;
+    return from === firstUnmerged ? withEarlier(rows.slice(0, from), chosen, limits) : chosen;
   }
   return undefined;
 }
 
-/** The same of a partition that is not written any more: a few rows are worth it, too, if they are small. */
-export function restingRowsToMerge(
-  rows: readonly UnmergedRow[],
-  limits: MergeLimits,
-): readonly UnmergedRow[] | undefined {
-  const many = rowsToMerge(rows, limits);
-  if (many !== undefined) return many;
-  const lastLarge = rows.findLastIndex(({ level, length }) => level === 0 && length > SMALL_ROW_BYTES);
-  return rowsToMerge(rows.slice(lastLarge + 1), { ...limits, mergeMinRows: RESTING_MIN_ROWS });
+function fittingFrom(rows: Rows, from: number, { mergedMaxBytes }: MergeLimits): Rows {
+  let to = from;
+  for (let bytes = 0; to < rows.length && bytes + rows[to]!.length <= mergedMaxBytes; to++)
+    bytes += rows[to]!.length;
+  return rows.slice(from, to);
 }
+
+/** Of rows that will never be many: large ones stay as they are, but what PostgreSQL has between them must leave it. */
+function worthOfFew(rows: Rows, { mergedInlineMaxBytes }: MergeLimits, isResting: boolean): Rows | undefined {
+  const firstLarge = rows.findIndex(({ length }) => length > SMALL_ROW_BYTES);
+  const small = firstLarge === -1 ? rows : rows.slice(0, firstLarge);
+  const inlineBytes = bytesOf(small.filter(({ object }) => object === undefined));
+  return inlineBytes > mergedInlineMaxBytes || (isResting && small.length >= RESTING_MIN_ROWS)
+    ? small
+    : undefined;
+}
+
+function withEarlier(earlier: Rows, chosen: Rows, { mergedMaxBytes }: MergeLimits): Rows {
+  let bytes = bytesOf(chosen);
+  let first = earlier.length;
+  for (; first > 0; first--) {
+    const { length, level } = earlier[first - 1]!;
+    // What was compacted stays apart from what was not.
+    if (level === 2 || length > bytes || bytes + length > mergedMaxBytes) break;
+    bytes += length;
+  }
+  return [...earlier.slice(first), ...chosen];
+}
+
+export const bytesOf = (rows: Rows): number => rows.reduce((sum, { length }) => sum + length, 0);
 
 /** In their order, as many together as have `maxBytes` at most; a larger one stays alone. */
 export function packed<Run extends { readonly length: number }>(

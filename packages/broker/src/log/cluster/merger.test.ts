@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import { KB, appendMany, range, readAll } from '../log-fixture.ts';
 import { rowsToMerge } from './merge-plan.ts';
 import { ClusterWorld } from './shared-log-fixture.ts';
-import type { UnmergedRow } from './upkeep.ts';
+import { MAX_UNMERGED, type UnmergedRow } from './upkeep.ts';
 
 function rows(merged: readonly number[], unmerged: readonly number[]): UnmergedRow[] {
   let next = 0;
@@ -23,7 +23,9 @@ function rows(merged: readonly number[], unmerged: readonly number[]): UnmergedR
 
 describe('which rows become one', () => {
   const merged = (old: readonly number[], fresh: readonly number[]): number[] | undefined =>
-    rowsToMerge(rows(old, fresh), { mergeMinRows: 3, mergedMaxBytes: 100 })?.map(({ length }) => length);
+    rowsToMerge(rows(old, fresh), { mergeMinRows: 3, mergedMaxBytes: 100, mergedInlineMaxBytes: 100 })?.map(
+      ({ length }) => length,
+    );
 
   it('all that commits have left, with those before that are not larger', () => {
     assert.equal(merged([50], [1, 1]), undefined);
@@ -123,5 +125,47 @@ describe('merging', () => {
     assert(named.length < 8);
     assert.deepEqual([...world.objects.objects.keys()].toSorted(), named.toSorted());
     assert.deepEqual(await readAll(world, next), range(0, 80));
+  });
+});
+
+describe('bytes leave PostgreSQL', () => {
+  const inlineBytes = (world: ClusterWorld, partition = 0): number =>
+    world.sequencer.partitions[partition]!.rows.reduce((sum, { bytes }) => sum + (bytes?.length ?? 0), 0);
+
+  it('from between large rows', async () => {
+    const world = new ClusterWorld({ mergedMaxBytes: 4096 * KB });
+    const log = await world.start().lead(0);
+    for (const commit of range(0, 12)) {
+      appendMany(log, 1, { size: (commit % 2 === 0 ? 1500 : 100) * KB });
+      await world.settle(400);
+    }
+    await world.settle(20_000);
+    assert.equal(inlineBytes(world), 0);
+    assert.deepEqual(await readAll(world, await world.start().lead(0, 1)), range(0, 12));
+  });
+
+  it('behind more large rows than are looked at at a time', async () => {
+    const world = new ClusterWorld({ mergedMaxBytes: 8 * KB, inlineMaxBytes: 500, mergedInlineMaxBytes: 0 });
+    const log = await world.start().lead(0);
+    for (const commit of range(0, MAX_UNMERGED + 200)) {
+      appendMany(log, 1, { size: commit <= MAX_UNMERGED ? 4 * KB : 100 });
+      await world.settle(commit <= MAX_UNMERGED ? 200 : 5000);
+    }
+    assert(inlineBytes(world) <= 64 * 100, `${inlineBytes(world)} bytes`);
+  });
+
+  it('behind an object that is lost, and beside it', async () => {
+    const world = new ClusterWorld({ mergeMinRows: 4 });
+    const process = world.start();
+    const logs = [await process.lead(0), await process.lead(1)];
+    appendMany(logs[0]!, 1, { size: 600 * KB });
+    await world.settle(300);
+    await world.run(world.objects.remove([...world.objects.objects.keys()]));
+    for (let commit = 0; commit < 40; commit++) {
+      for (const log of logs) appendMany(log, 1, { size: 10 * KB });
+      await world.settle(5000);
+    }
+    for (const partition of [0, 1]) assert(inlineBytes(world, partition) < 120 * KB);
+    assert.equal(process.warnings.length, 1);
   });
 });

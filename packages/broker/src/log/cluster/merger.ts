@@ -8,21 +8,24 @@
 // Sources are read object by object, not row by row. A crash leaves everything as it was, and an object that the sweeper finds.
 //
 // Must stay true: memory is what one merge takes (`mergedMaxBytes` and the gaps between what is wanted); every batch is checked before what it came from goes.
-import type { Clock, ObjectStore, Timer } from '@moldau/runtime';
+import { ObjectStoreError, type Clock, type ObjectStore, type Timer } from '@moldau/runtime';
 import { batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
 
 import { Slices } from '../compaction/slices.ts';
 import type { LogLogger } from '../log-logger.ts';
-import { packed, restingRowsToMerge, rowsToMerge, type MergeLimits } from './merge-plan.ts';
+import { LogError } from '../partition-log.ts';
+import { bytesOf, packed, rowsToMerge, type MergeLimits } from './merge-plan.ts';
 import { writeObject, type ObjectIds } from './object-ids.ts';
 import { RowParts } from './row-parts.ts';
 import { checkedRow } from './stored-batches.ts';
 import { readSources } from './merge-sources.ts';
-import type { ReplacingRow, UnmergedRow, Upkeep } from './upkeep.ts';
+import { MAX_UNMERGED, type ReplacingRow, type UnmergedRow, type Upkeep } from './upkeep.ts';
 
 export interface MergeMember {
   readonly number: number;
   readonly leaderEpoch: number;
+  readonly name: string;
+  readonly firstOffset: number;
   readonly gone: boolean;
   /** Rows that commits have made since the last merge, as far as it is known. */
   unmergedRows: number;
@@ -38,16 +41,14 @@ export interface MergerParts {
   readonly objects: ObjectStore;
   readonly ids: ObjectIds;
   readonly logger: LogLogger | undefined;
-  readonly settings: MergeLimits & {
-    readonly mergeIntervalMs: number;
-    /** Merged rows up to this size stay in PostgreSQL. */
-    readonly mergedInlineMaxBytes: number;
-  };
+  readonly settings: MergeLimits & { readonly mergeIntervalMs: number };
   members(): Iterable<MergeMember>;
 }
 
 /** So many partitions are looked at together. */
 const MEMBERS_AT_ONCE = 100;
+/** Then others have their turn, however quickly these are written. */
+const MAX_ROUNDS = 100;
 /** A partition with fewer new bytes does not come to rest, it trickles. */
 const LEAST_RESTING_BYTES = 128 * 1024;
 
@@ -64,6 +65,8 @@ export class Merger {
   #running: Promise<void> | undefined;
   /** `bytesSinceRest` of each, as of the run before. */
   readonly #seen = new WeakMap<MergeMember, number>();
+  /** Rows in front of this offset stay as they are. */
+  readonly #passed = new WeakMap<MergeMember, number>();
   #stopped = false;
   /** Rows that went, for tests and metrics. */
   mergedRows = 0;
@@ -102,12 +105,10 @@ export class Merger {
     // By number, as they lie in objects.
     const all = [...this.#parts.members()].sort((one, other) => one.number - other.number);
     const resting = all.filter((member) => this.#hasComeToRest(member));
-    await this.#mergeAll(resting, restingRowsToMerge);
+    await this.#mergeAll(resting, true);
     for (const member of resting) member.bytesSinceRest -= this.#seen.get(member)!;
-    await this.#mergeAll(
-      all.filter(({ unmergedRows }) => unmergedRows >= settings.mergeMinRows),
-      rowsToMerge,
-    );
+    const due = all.filter(({ unmergedRows }) => unmergedRows >= settings.mergeMinRows);
+    await this.#mergeAll(due, false);
   }
 
   #hasComeToRest(member: MergeMember): boolean {
@@ -116,34 +117,63 @@ export class Merger {
     return before === member.bytesSinceRest && before >= LEAST_RESTING_BYTES;
   }
 
-  async #mergeAll(due: readonly MergeMember[], choose: typeof rowsToMerge): Promise<void> {
-    const { settings } = this.#parts;
+  async #mergeAll(due: readonly MergeMember[], areResting: boolean): Promise<void> {
     for (let from = 0; from < due.length; from += MEMBERS_AT_ONCE) {
       let members = due.slice(from, from + MEMBERS_AT_ONCE);
-      while (members.length > 0 && !this.#stopped) {
-        const runs = await this.#plan(members, choose);
-        // Those that have something may have more behind it.
-        members = runs.map(({ member }) => member);
-        for (const together of packed(runs, settings.mergedMaxBytes)) {
-          if (!this.#stopped) await this.#merge(together);
-        }
+      for (let round = 0; round < MAX_ROUNDS && members.length > 0 && !this.#stopped; round++) {
+        const { runs, again } = await this.#plan(members, areResting);
+        members = again;
+        for (const together of packed(runs, this.#parts.settings.mergedMaxBytes))
+          await this.#mergeWhatIsWhole(together);
       }
     }
   }
 
-  async #plan(members: readonly MergeMember[], choose: typeof rowsToMerge): Promise<Run[]> {
-    const rows = new Map<number, UnmergedRow[]>(members.map(({ number }) => [number, []]));
-    for (const row of await this.#parts.upkeep.unmerged([...rows.keys()])) rows.get(row.number)?.push(row);
-    return members.flatMap((member) => {
-      const own = rows.get(member.number)!;
-      const merged = member.gone ? undefined : choose(own, this.#parts.settings);
-      if (merged === undefined) {
-        // What is there now is not worth it.
-        member.unmergedRows = 0;
-        return [];
+  /** `again`: those that may have more behind what was looked at. */
+  async #plan(
+    members: readonly MergeMember[],
+    areResting: boolean,
+  ): Promise<{ runs: Run[]; again: MergeMember[] }> {
+    const { upkeep, settings } = this.#parts;
+    const asked = members.map((member) => ({
+      number: member.number,
+      fromOffset: this.#passed.get(member) ?? 0,
+    }));
+    const found = Map.groupBy(await upkeep.unmerged(asked), ({ number }) => number);
+    const runs: Run[] = [];
+    const again: MergeMember[] = [];
+    for (const member of members.filter(({ gone }) => !gone)) {
+      const own = found.get(member.number) ?? [];
+      const rows = rowsToMerge(own, settings, areResting);
+      const seesAll = own.length < MAX_UNMERGED;
+      if (rows !== undefined) runs.push({ member, rows, length: bytesOf(rows) });
+      else if (seesAll) member.unmergedRows = 0;
+      else this.#passed.set(member, own.at(-settings.mergeMinRows)!.baseOffset);
+      if (rows !== undefined || !seesAll) again.push(member);
+    }
+    return { runs, again };
+  }
+
+  /** Rows of which one is lost or damaged are left behind: PostgreSQL would fill up with all that comes after them. */
+  async #mergeWhatIsWhole(runs: readonly Run[]): Promise<void> {
+    if (this.#stopped) return;
+    try {
+      await this.#merge(runs);
+    } catch (error) {
+      if (!isDamage(error)) throw error;
+      if (runs.length > 1) {
+        for (const run of runs) await this.#mergeWhatIsWhole([run]);
+        return;
       }
-      return [{ member, rows: merged, length: merged.reduce((sum, { length }) => sum + length, 0) }];
-    });
+      const { member, rows } = runs[0]!;
+      // Retention may just have taken them.
+      if (rows[0]!.nextOffset <= member.firstOffset) return;
+      this.#passed.set(member, rows.at(-1)!.nextOffset);
+      this.#parts.logger?.warn(
+        { partition: member.name, err: error },
+        'Small pieces of the log stay as they are: one of them cannot be read.',
+      );
+    }
   }
 
   async #merge(runs: readonly Run[]): Promise<void> {
@@ -190,3 +220,7 @@ export class Merger {
       this.mergedRows += replacing.reduce((sum, { replaces }) => sum + replaces - 1, 0);
   }
 }
+
+const isDamage = (error: unknown): boolean =>
+  (error instanceof ObjectStoreError && error.code === 'NOT_FOUND') ||
+  (error instanceof LogError && error.code === 'CORRUPT');

@@ -2,24 +2,30 @@
 // fails as a whole.
 import { DatabaseError, type Database, type Statement } from '../../database/database.ts';
 import type { RowLevel } from './sequencer.ts';
-import type { DoomLimits, ReplaceOutcome, Replacement, UnmergedRow, Upkeep } from './upkeep.ts';
+import {
+  MAX_UNMERGED,
+  MERGED_BEFORE,
+  type DoomLimits,
+  type ReplaceOutcome,
+  type Replacement,
+  type RowsFrom,
+  type UnmergedRow,
+  type Upkeep,
+} from './upkeep.ts';
 
-/** So many merged rows before the first unmerged one are looked at. */
-const MERGED_BEFORE = 16;
-const MAX_UNMERGED = 1000;
 const MAX_OBJECTS = 1000;
 
-/** $1 partitions. */
+/** $1 partitions, $2 from which offsets. */
 const UNMERGED: Statement = {
   name: 'log_unmerged',
   text: `
     select b.partition_id, b.base_offset, b.next_offset, b.max_timestamp, b.length, b.object_id, b.position, b.level
-    from unnest($1::int[]) as asked (id), lateral (
+    from unnest($1::int[], $2::bigint[]) as asked (id, from_offset), lateral (
       select partition_id, base_offset, next_offset, max_timestamp, length, object_id, position, level
       from batches
       where partition_id = asked.id and base_offset >= coalesce((
-        select base_offset from batches where partition_id = asked.id and level > 0
-        order by base_offset desc offset ${MERGED_BEFORE - 1} limit 1), 0)
+        select base_offset from batches where partition_id = asked.id and base_offset >= asked.from_offset and level > 0
+        order by base_offset desc offset ${MERGED_BEFORE - 1} limit 1), asked.from_offset)
       order by base_offset
       limit ${MAX_UNMERGED}
     ) b
@@ -193,8 +199,11 @@ export class PostgresUpkeep implements Upkeep {
     this.#database = database;
   }
 
-  async unmerged(partitions: readonly number[]): Promise<readonly UnmergedRow[]> {
-    const rows = await this.#database.query<UnmergedDatabaseRow>(UNMERGED, [partitions]);
+  async unmerged(partitions: readonly RowsFrom[]): Promise<readonly UnmergedRow[]> {
+    const rows = await this.#database.query<UnmergedDatabaseRow>(UNMERGED, [
+      partitions.map(({ number }) => number),
+      partitions.map(({ fromOffset }) => fromOffset),
+    ]);
     return rows.map((row) => ({
       number: row.partition_id,
       baseOffset: row.base_offset,

@@ -1,7 +1,16 @@
 // The upkeep of the simulated sequencer, by the rules of the real one.
 import type { StoredRow } from './sequencer.ts';
 import type { SimulatedSequencer } from './simulated-sequencer.ts';
-import type { DoomLimits, ReplaceOutcome, Replacement, UnmergedRow, Upkeep } from './upkeep.ts';
+import {
+  MAX_UNMERGED,
+  MERGED_BEFORE,
+  type DoomLimits,
+  type ReplaceOutcome,
+  type Replacement,
+  type RowsFrom,
+  type UnmergedRow,
+  type Upkeep,
+} from './upkeep.ts';
 
 export class SimulatedUpkeep implements Upkeep {
   readonly #world: SimulatedSequencer;
@@ -10,21 +19,15 @@ export class SimulatedUpkeep implements Upkeep {
     this.#world = world;
   }
 
-  async unmerged(partitions: readonly number[]): Promise<readonly UnmergedRow[]> {
-    return partitions.flatMap((number) =>
-      this.#world.partitions[number]!.rows.map(
-        ({ baseOffset, nextOffset, maxTimestamp, length, object, position, level }) => ({
-          number,
-          baseOffset,
-          nextOffset,
-          maxTimestamp,
-          length,
-          object,
-          position,
-          level,
-        }),
-      ),
-    );
+  async unmerged(partitions: readonly RowsFrom[]): Promise<readonly UnmergedRow[]> {
+    return partitions.flatMap(({ number, fromOffset }) => {
+      const rows = this.#world.partitions[number]!.rows.filter(({ baseOffset }) => baseOffset >= fromOffset);
+      const oldest = rows.filter(({ level }) => level > 0).at(-MERGED_BEFORE);
+      const first = oldest === undefined ? 0 : rows.indexOf(oldest);
+      return rows
+        .slice(first, first + MAX_UNMERGED)
+        .map(({ bytes: _bytes, parts: _parts, ...row }) => ({ number, ...row }));
+    });
   }
 
   async inlineBytes(

@@ -42,9 +42,12 @@ await onBothKinds('upkeep', (begin) => {
   it('puts one row in place of several, in many partitions at once', async () => {
     const [one, two] = [await filled(1, ['aa', 'bb', 'cc']), await filled(2, ['dd', 'ee', 'ff'])];
     assert.deepEqual(
-      (await upkeep.unmerged([one, two])).map(({ number, baseOffset, level }) => [number, baseOffset, level]),
+      (await upkeep.unmerged([one, two].map((number) => ({ number, fromOffset: 0 })))).map(
+        ({ number, baseOffset, level }) => [number, baseOffset, level],
+      ),
       [one, two].flatMap((number) => [0, 2, 4].map((base) => [number, base, 0])),
     );
+    assert.equal((await upkeep.unmerged([{ number: one, fromOffset: 2 }])).length, 2);
     const sources = [
       { number: two, baseOffset: 2 },
       { number: one, baseOffset: 0 },
@@ -72,7 +75,7 @@ await onBothKinds('upkeep', (begin) => {
     const [, moved] = await world.sequencer.rows(two, 0, LIMITS);
     assert.deepEqual([moved!.object, moved!.position, moved!.length, moved!.parts], [object, 7, 4, parts]);
     assert.deepEqual(
-      (await upkeep.unmerged([one])).map(({ level }) => level),
+      (await upkeep.unmerged([{ number: one, fromOffset: 0 }])).map(({ level }) => level),
       [1, 0],
     );
     const again = await opened(world, 1, 1);

@@ -10,11 +10,22 @@
 //   - readers that found a row just before it went have a while to read its object.
 import type { Owned, RowPlace, Span } from './sequencer.ts';
 
+/** So many merged rows before the first unmerged one are looked at ... */
+export const MERGED_BEFORE = 16;
+/** ... and so many rows of a partition in all. */
+export const MAX_UNMERGED = 1000;
+
+/** The rows of a partition that begin at this offset or later. */
+export interface RowsFrom {
+  readonly number: number;
+  readonly fromOffset: number;
+}
+
 export interface Upkeep {
   /**
    * Rows of these partitions that were not merged yet, and a few merged ones before, by partition and offset. All methods: @throws DatabaseError (rejects)
    */
-  unmerged(partitions: readonly number[]): Promise<readonly UnmergedRow[]>;
+  unmerged(partitions: readonly RowsFrom[]): Promise<readonly UnmergedRow[]>;
   /** The bytes of rows that have them, in the order of what was asked. */
   inlineBytes(
     rows: readonly { readonly number: number; readonly baseOffset: number }[],
