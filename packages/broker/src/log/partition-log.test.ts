@@ -1,21 +1,31 @@
-// What holds of reads in both engines, wherever the batches lie and whatever was read before.
+// What holds in both engines, wherever the batches lie and whatever was read before.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';
 import { ClusterWorld } from './cluster/shared-log-fixture.ts';
 import { LogWorld } from './local/log-fixture.ts';
-import { KB, basesOf, batchAt, range } from './log-fixture.ts';
+import { KB, appendMany, basesOf, batchAt, range } from './log-fixture.ts';
 
 const LITTLE_MEMORY = { tailMaxBytes: 2 * KB, readCacheBytes: 16 * KB, readAheadBytes: 2 * KB };
 
 const ENGINES = {
   async embedded() {
     const world = await LogWorld.start({ ...LITTLE_MEMORY, flushBytes: 0 });
-    return { world, log: await world.open() };
+    const learntAfterCrash = async (): Promise<string[]> => {
+      await world.kill();
+      await world.open();
+      return world.witnesses[0]!.take();
+    };
+    return { world, log: await world.open(), learntAfterCrash };
   },
   async cluster() {
     const world = new ClusterWorld({ ...LITTLE_MEMORY, firstReadBytes: 2 * KB, inlineMaxBytes: KB });
-    return { world, log: await world.start().lead(0) };
+    const learntAfterCrash = async (): Promise<string[]> => {
+      const next = world.start();
+      await next.lead(0, 1);
+      return next.witnesses[0]!.take();
+    };
+    return { world, log: await world.start().lead(0), learntAfterCrash };
   },
 };
 
@@ -49,4 +59,27 @@ for (const [name, open] of Object.entries(ENGINES)) {
       }),
       { numRuns: 20, endOnFailure: true },
     ));
+
+  test(`${name}: nothing is missing between a snapshot and what is replayed, also where the start has moved`, async () => {
+    const { world, log, learntAfterCrash } = await open();
+    appendMany(log, 2);
+    await world.settle(15_000);
+    appendMany(log, 4);
+    await world.settle(150);
+    await world.run(log.deleteBefore(4));
+    const [restored, ...rest] = await learntAfterCrash();
+    const from = Number(/^restore .* at (\d+)$/.exec(restored!)![1]);
+    assert.deepEqual(
+      rest.filter((event) => event.startsWith('replay')),
+      range(from, 6).map((offset) => `replay ${offset}`),
+    );
+  });
+
+  test(`${name}: the largest timestamp is that of what is left`, async () => {
+    const { world, log } = await open();
+    for (const timestamp of [9000, 1000, 2000, 1500]) appendMany(log, 1, { timestamp });
+    await world.settle(150);
+    await world.run(log.deleteBefore(1));
+    assert.equal((await world.run(log.findMaxTimestamp()))?.baseOffset, 2);
+  });
 }

@@ -41,8 +41,8 @@ import { findByTimestamp, findMaxTimestamp } from './time-search.ts';
 /** What all logs of one store share. */
 export interface SharedLogContext extends CompactionParts {
   readonly memory: TailMemory<SharedPartitionLog>;
-  readonly commit: { add(member: CommitMember): void };
-  readonly snapshots: Pick<Snapshots, 'appended'>;
+  readonly commit: { add(member: CommitMember): void; next(): Promise<void> };
+  readonly snapshots: Pick<Snapshots, 'appended' | 'saveNow'>;
   readonly cache: ReadCache;
   /** Why appends are refused at present: too much waits for PostgreSQL or the object store. */
   refusal(): LogError | undefined;
@@ -271,10 +271,12 @@ export class SharedPartitionLog
 
   /** Goes on until it is known: readers must not find a gap where the log begins further on. */
   async #moveStart(offset: number): Promise<Start | undefined> {
-    const { sequencer, database } = this.#context;
+    const { sequencer, database, snapshots, commit } = this.#context;
     for (let attempt = 1; this.#ended === undefined; attempt++) {
       try {
-        return await sequencer.moveStart(this, offset);
+        // The next owner learns from the batches behind the snapshot: without the end of a transaction that would be open for good.
+        if (offset > this.#snapshotOffset) await snapshots.saveNow(this, () => commit.next());
+        if (!this.gone) return await sequencer.moveStart(this, offset);
       } catch (error) {
         await database.pause(attempt, error);
       }

@@ -316,7 +316,7 @@ export class SimulatedSequencer implements SequencerTables {
       return undefined;
     const gone = partition.rows.filter(({ nextOffset }) => nextOffset <= offset);
     partition.rows = partition.rows.filter(({ nextOffset }) => nextOffset > offset);
-    partition.aborted = partition.aborted.filter(({ lastOffset }) => lastOffset >= offset);
+    partition.aborted = partition.aborted.filter(({ lastOffset }) => lastOffset >= partition.startOffset);
     partition.startOffset = Math.max(partition.startOffset, offset);
     const freedBytes = gone.reduce((sum, { length }) => sum + length, 0);
     partition.bytes -= freedBytes;

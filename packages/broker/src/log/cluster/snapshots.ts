@@ -76,6 +76,13 @@ export class Snapshots {
     while (await this.#save());
   }
 
+  /** Saves one of the log's end as it is now. @param committed resolves when more may count @throws DatabaseError (rejects) */
+  async saveNow(member: SnapshotMember, committed: () => Promise<void>): Promise<void> {
+    const taken = this.#snapshotOf(member);
+    while (!member.gone && member.durableEndOffset < taken.offset) await committed();
+    if (!member.gone) await this.#store([taken]);
+  }
+
   #lookLater(): void {
     if (this.#stopped) return;
     const { clock, settings } = this.#parts;
@@ -103,11 +110,14 @@ export class Snapshots {
   #take(member: SnapshotMember): void {
     this.#changed.delete(member);
     // Whoever derived the state has forgotten it.
-    if (member.gone) return;
+    if (!member.gone) this.#taken.push(this.#snapshotOf(member));
+  }
+
+  #snapshotOf(member: SnapshotMember): Taken {
     const content = member.takeSnapshot();
     this.#sizes.set(member, content?.length ?? 0);
     const { number, endOffset: offset, epochs } = member;
-    this.#taken.push({ member, number, offset, content, epochs: epochs.entries });
+    return { member, number, offset, content, epochs: epochs.entries };
   }
 
   /** Saves some of those that count by now; false when there is none. */
@@ -128,17 +138,18 @@ export class Snapshots {
     this.#taken = left;
     if (saved.size === 0) return false;
     try {
-      await this.#parts.sequencer.saveSnapshots(
-        Array.from(saved.values(), (taken) => ({
-          ...taken,
-          aborted: taken.member.aborted.unstored(taken.offset),
-        })),
-      );
+      await this.#store([...saved.values()]);
     } catch (error) {
       this.#taken.unshift(...saved.values());
       throw error;
     }
-    for (const { member, offset } of saved.values()) member.snapshotSaved(offset);
     return true;
+  }
+
+  async #store(snapshots: readonly Taken[]): Promise<void> {
+    await this.#parts.sequencer.saveSnapshots(
+      snapshots.map((taken) => ({ ...taken, aborted: taken.member.aborted.unstored(taken.offset) })),
+    );
+    for (const { member, offset } of snapshots) member.snapshotSaved(offset);
   }
 }

@@ -308,19 +308,22 @@ export const FIND_LARGEST_TIME: Statement = {
     limit 1`,
 };
 
-/** $1 the partition, $2 the leader epoch, $3 the new start. Also where it began there before: the rows may have been left. */
+/**
+ * $1 the partition, $2 the leader epoch, $3 the new start. Also where it began there before: the rows may have been left. Aborted transactions go one move later:
+ * whoever has just read their records is still to be told of them.
+ */
 export const MOVE_START: Statement = {
   name: 'log_move_start',
   text: `
     with held as materialized (
-      select id from partitions
+      select id, start_offset as begun from partitions
       where id = $1::int and leader_epoch = $2::int and next_offset >= $3::bigint and not deleted
       for no key update
     ), gone as (
       delete from batches b using held where b.partition_id = held.id and b.base_offset < $3::bigint and b.next_offset <= $3::bigint
       returning b.length
     ), ended as (
-      delete from aborted_transactions a using held where a.partition_id = held.id and a.last_offset < $3::bigint
+      delete from aborted_transactions a using held where a.partition_id = held.id and a.last_offset < held.begun
     ), freed as materialized (
       select coalesce(sum(length), 0) as bytes from gone
     )

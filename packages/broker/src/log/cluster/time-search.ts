@@ -47,7 +47,13 @@ export async function findMaxTimestamp(
   const row = await sequencer.findLargestTime(log.number, log.startOffset);
   if (row === undefined || row.maxTimestamp < 0) return undefined;
   const from = Math.max(log.startOffset, row.baseOffset);
-  return findInRow(stored, log.number, from, row.nextOffset, row.maxTimestamp);
+  const found = await findInRow(stored, log.number, from, row.nextOffset, row.maxTimestamp);
+  if (found !== undefined) return found;
+  // It lay in front of the start: the largest is in what is left of that row, or in a later one.
+  let largest = (await sequencer.findLargestTime(log.number, row.nextOffset))?.maxTimestamp ?? -1;
+  for await (const { bytes, starts } of piecesOf(stored, log.number, from, row.nextOffset))
+    for (const at of starts) largest = Math.max(largest, recordsMaxTimestamp(bytes, at));
+  return largest < 0 ? undefined : findByTimestamp({ sequencer, stored }, log, largest);
 }
 
 async function findInRow(
@@ -57,11 +63,7 @@ async function findInRow(
   end: number,
   timestamp: number,
 ): Promise<FoundBatch | undefined> {
-  let before: StoredPiece | undefined;
-  for (let offset = from; offset < end;) {
-    const piece = await stored.read(partition, offset, before);
-    if (piece === undefined) return undefined;
-    const { bytes, starts, byteLength } = piece;
+  for await (const { bytes, starts, byteLength } of piecesOf(stored, partition, from, end)) {
     const index = starts.findIndex(
       (at) => recordsMaxTimestamp(bytes, at) >= timestamp && batchLastOffset(bytes, at) >= from,
     );
@@ -69,8 +71,20 @@ async function findInRow(
       const batch = bytes.subarray(starts[index], starts[index + 1] ?? byteLength);
       return { bytes: batch, baseOffset: batchBaseOffset(batch, 0) };
     }
-    offset = piece.toOffset;
-    before = piece;
   }
   return undefined;
+}
+
+async function* piecesOf(
+  stored: StoredBatches,
+  partition: number,
+  from: number,
+  end: number,
+): AsyncGenerator<StoredPiece> {
+  let piece: StoredPiece | undefined;
+  for (let offset = from; offset < end; offset = piece.toOffset) {
+    piece = await stored.read(partition, offset, piece);
+    if (piece === undefined) return;
+    yield piece;
+  }
 }

@@ -33,12 +33,12 @@ export async function findMaxTimestamp(log: LogState): Promise<FoundBatch | unde
   const tail = unwritten(log);
   let best = { timestamp: -1, offset: -1 };
   for (const segment of await log.segments.load()) {
-    const largest = await largestOf(segment);
+    const largest = await largestOf(segment, log.startOffset);
     if (largest === undefined) return findMaxTimestamp(log);
-    if (largest.timestamp > best.timestamp && largest.offset >= log.startOffset) best = largest;
+    if (largest.timestamp > best.timestamp) best = largest;
   }
   for (const batch of tail) {
-    if (batch.maxTimestamp > best.timestamp)
+    if (batch.maxTimestamp > best.timestamp && batch.lastOffset >= log.startOffset)
       best = { timestamp: batch.maxTimestamp, offset: batch.lastOffset };
   }
   if (best.offset < 0) return undefined;
@@ -51,12 +51,25 @@ export async function findMaxTimestamp(log: LogState): Promise<FoundBatch | unde
   return bytes === undefined ? undefined : { bytes, baseOffset: batchBaseOffset(bytes, 0) };
 }
 
-/** Undefined: compaction has replaced the segment, and it is gone. */
+/** From the log's start on. Undefined: compaction has replaced the segment, and it is gone. */
 async function largestOf(
   segment: Segment,
+  startOffset: number,
 ): Promise<{ readonly timestamp: number; readonly offset: number } | undefined> {
   try {
-    return await segment.largestTimestamp();
+    const ofAll = await segment.largestTimestamp();
+    if (ofAll.offset >= startOffset || ofAll.timestamp < 0) return ofAll;
+    let largest = { timestamp: -1, offset: -1 };
+    await scanSegment(segment, {
+      from: await segment.indexes.locate(startOffset),
+      whole: false,
+      onBatch: (bytes, at) => {
+        const batch = { timestamp: recordsMaxTimestamp(bytes, at), offset: batchLastOffset(bytes, at) };
+        if (batch.offset >= startOffset && batch.timestamp > largest.timestamp) largest = batch;
+        return true;
+      },
+    });
+    return largest;
   } catch (error) {
     if (segment.replaced) return undefined;
     throw error;
