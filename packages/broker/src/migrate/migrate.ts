@@ -8,7 +8,7 @@
 import type { Clock } from '@moldau/runtime';
 import { CommittedGroups } from '../adopt/committed-groups.ts';
 import type { MetadataImage, TopicImage } from '../image/image.ts';
-import type { PartitionId } from '../log/partition-log.ts';
+import { LogError, type PartitionId } from '../log/partition-log.ts';
 import { sideBySide } from '../log/side-by-side.ts';
 import { Partition } from '../partition/partition.ts';
 import type { BrokerSettings } from '../settings/broker-settings.ts';
@@ -153,7 +153,13 @@ class Migration {
     const log = { ...config.log, deletes: false, compacts: false };
     const partition = new Partition(id, { ...config, log }, clock);
     const { leaderEpoch } = this.#image.topics.get(id.topic)!.partitions[id.partition]!;
-    partition.observer.attach(await logs.open(id, log, partition.observer, leaderEpoch));
+    const open = () => logs.open(id, log, partition.observer, leaderEpoch);
+    // The last statement of an interrupted migration has the same epoch, and may arrive only now.
+    const opened = await open().catch((error: unknown) => {
+      if (error instanceof LogError && error.code === 'FENCED') return open();
+      throw error;
+    });
+    partition.observer.attach(opened);
     return partition;
   }
 
