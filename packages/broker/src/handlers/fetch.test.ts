@@ -422,3 +422,19 @@ test('partitions are not read one after the other for the last few bytes of an a
     assert.equal(Object.values(values(answer)).flat().length, 2);
     assert.equal(reads.callCount(), 2 + MAX_MISFITS);
   }));
+
+test('committed records that are deleted while they are read are not handed out', (t) =>
+  withTopic(async ({ consumer, producer }) => {
+    await produce(producer, 'topic', batchOf(['gone']));
+    t.mock.method(
+      Partition.prototype,
+      'read',
+      async function (this: Partition, ...asked: Parameters<Partition['read']>) {
+        const slice = await this.log.read(...asked);
+        await this.log.deleteBefore(1);
+        return slice;
+      },
+    );
+    const answer = await sendFetch(consumer, { ...fetchOf('topic', 0), isolationLevel: 1 });
+    assert.deepEqual(values(answer), { 0: [] });
+  }));

@@ -133,8 +133,12 @@ export async function readSlice(
     slice = answer instanceof Promise ? await answer : answer;
     if (!readCommitted || slice.byteLength === 0)
       return { error: ErrorCode.NONE, slice, aborted: NONE_ABORTED };
-    const aborted = partition.log.abortedTransactions(offset, endOf(slice));
-    return { error: ErrorCode.NONE, slice, aborted: aborted instanceof Promise ? await aborted : aborted };
+    const found = partition.log.abortedTransactions(offset, endOf(slice));
+    const aborted = found instanceof Promise ? await found : found;
+    if (offset >= partition.logStartOffset) return { error: ErrorCode.NONE, slice, aborted };
+    // The records were deleted meanwhile, and it may not be known any more which of them were aborted.
+    for (const memory of slice.memory ?? []) memory.release();
+    return { error: ErrorCode.NONE, slice: EMPTY, aborted: NONE_ABORTED };
   } catch (error) {
     for (const memory of slice.memory ?? []) memory.release();
     if (!(error instanceof LogError)) throw error;

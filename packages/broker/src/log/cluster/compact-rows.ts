@@ -50,6 +50,8 @@ export interface LogToCompact extends Owned {
   readonly config: LogConfig;
   readonly closed: boolean;
   readonly startOffset: number;
+  /** The start that is on its way. */
+  readonly firstOffset: number;
   readonly openedMs: number;
   /** Nothing from here on is compacted: it may belong to an open transaction, or is in no snapshot. */
   readonly compactableEnd: number;
@@ -109,12 +111,15 @@ export async function compactRows(
   log: LogToCompact,
   nowMs: number,
 ): Promise<CompactionResult> {
+  const { startOffset } = log;
   const cleanable = await cleanableOf(parts, log, nowMs);
   const compaction = new RowCompaction(parts, log, nowMs);
   try {
     await compaction.run(cleanable);
   } catch (error) {
-    if (!(error instanceof Abandoned) && !log.closed) throw error;
+    // Rows that are deleted meanwhile are missed. What is really damaged is so the next time, too.
+    const isOvertaken = error instanceof LogError && log.firstOffset > startOffset;
+    if (!(error instanceof Abandoned) && !log.closed && !isOvertaken) throw error;
   }
   return compaction.result(cleanable.firstDirty);
 }

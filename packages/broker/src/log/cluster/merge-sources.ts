@@ -19,16 +19,17 @@ interface Range {
   readonly rows: UnmergedRow[];
 }
 
-/** The bytes of each row. @throws DatabaseError, ObjectStoreError (rejects) */
+/** The bytes of each row; undefined when one was replaced meanwhile. @throws DatabaseError, ObjectStoreError (rejects) */
 export async function readSources(
   rows: readonly UnmergedRow[],
   { upkeep, objects }: { readonly upkeep: Upkeep; readonly objects: ObjectStore },
-): Promise<ReadonlyMap<UnmergedRow, Uint8Array>> {
+): Promise<ReadonlyMap<UnmergedRow, Uint8Array> | undefined> {
   const found = new Map<UnmergedRow, Uint8Array>();
   const inline = rows.filter(({ object }) => object === undefined);
   for (const some of packed(inline, INLINE_BYTES_AT_ONCE)) {
     const bytes = await upkeep.inlineBytes(some);
-    for (const [i, row] of some.entries()) found.set(row, bytes[i] ?? new Uint8Array(0));
+    if (some.some(({ length }, i) => bytes[i]?.length !== length)) return undefined;
+    for (const [i, row] of some.entries()) found.set(row, bytes[i]!);
   }
   await sideBySide(rangesOf(rows), AT_ONCE, async ({ object, start, end, rows: own }) => {
     const range = await objects.get(objectKey(object), { start, length: end - start });

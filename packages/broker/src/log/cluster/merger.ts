@@ -120,10 +120,17 @@ export class Merger {
   async #mergeAll(due: readonly MergeMember[], areResting: boolean): Promise<void> {
     for (let from = 0; from < due.length; from += MEMBERS_AT_ONCE) {
       let members = due.slice(from, from + MEMBERS_AT_ONCE);
+      const tried = new Map<MergeMember, number>();
       for (let round = 0; round < MAX_ROUNDS && members.length > 0 && !this.#stopped; round++) {
         const { runs, again } = await this.#plan(members, areResting);
-        members = again;
-        for (const together of packed(runs, this.#parts.settings.mergedMaxBytes))
+        // The same rows once more: nothing came of it, and the partition may be led elsewhere.
+        const stuck = new Set(
+          runs.filter((run) => tried.get(run.member) === endOf(run)).map(({ member }) => member),
+        );
+        for (const run of runs) tried.set(run.member, endOf(run));
+        members = again.filter((member) => !stuck.has(member));
+        const fresh = runs.filter(({ member }) => !stuck.has(member));
+        for (const together of packed(fresh, this.#parts.settings.mergedMaxBytes))
           await this.#mergeWhatIsWhole(together);
       }
     }
@@ -182,6 +189,7 @@ export class Merger {
       runs.flatMap(({ rows }) => rows),
       { upkeep, objects },
     );
+    if (sources === undefined) return;
     const inline: Uint8Array[] = [];
     const body: Uint8Array[] = [];
     const [inlineEnd, bodyEnd] = [{ bytes: 0 }, { bytes: 0 }];
@@ -220,6 +228,8 @@ export class Merger {
       this.mergedRows += replacing.reduce((sum, { replaces }) => sum + replaces - 1, 0);
   }
 }
+
+const endOf = ({ rows }: Run): number => rows.at(-1)!.nextOffset;
 
 const isDamage = (error: unknown): boolean =>
   (error instanceof ObjectStoreError && error.code === 'NOT_FOUND') ||

@@ -66,7 +66,7 @@ function replaceText(lock: string, besides: string): string {
     ), gone as (
       delete from batches b using held join wanted using (id)
       where b.partition_id = held.id and b.base_offset >= wanted.base_offset and b.base_offset < wanted.next_offset
-        and b.next_offset <= wanted.next_offset
+        and b.next_offset <= wanted.next_offset and b.level <= wanted.level
       returning b.partition_id, b.length
     ), counted as materialized (
       select partition_id as id, count(*) as found, sum(length) as bytes from gone group by partition_id

@@ -24,6 +24,8 @@ export class ReadCache {
   readonly #pieces = new Map<StoredPiece, PieceOwner>();
   readonly #byOwner = new Map<PieceOwner, StoredPiece[]>();
   readonly #ahead: PiecesAhead<PieceOwner, StoredPiece>;
+  /** How often: what was on its way meanwhile is as old as what was here. */
+  readonly #forgotten = new WeakMap<PieceOwner, number>();
   #bytes = 0;
 
   constructor(
@@ -53,14 +55,18 @@ export class ReadCache {
    * cache may have dropped it by then. @throws LogError (rejects) CORRUPT, IO
    */
   async load(owner: PieceOwner, offset: number): Promise<StoredPiece | undefined> {
-    const ahead = this.#ahead.take(owner, offset);
-    if (ahead !== undefined) {
-      const piece = await ahead;
-      if (piece !== undefined) return this.#keepForCaller(owner, piece);
+    for (;;) {
+      const forgotten = this.#forgotten.get(owner);
+      const piece = await this.#read(owner, offset);
+      if (forgotten === this.#forgotten.get(owner)) return piece && this.#keepForCaller(owner, piece);
+      piece?.memory?.release();
     }
+  }
+
+  async #read(owner: PieceOwner, offset: number): Promise<StoredPiece | undefined> {
+    const ahead = await this.#ahead.take(owner, offset);
     const before = this.#byOwner.get(owner)?.findLast(({ toOffset }) => toOffset === offset);
-    const piece = await this.#stored.read(owner.number, offset, before);
-    return piece && this.#keepForCaller(owner, piece);
+    return ahead ?? this.#stored.read(owner.number, offset, before);
   }
 
   /** The piece has been read to its end: fetches what follows, below `endOffset`. */
@@ -71,6 +77,7 @@ export class ReadCache {
   }
 
   forget(owner: PieceOwner): void {
+    this.#forgotten.set(owner, (this.#forgotten.get(owner) ?? 0) + 1);
     // Each leaves the list meanwhile.
     for (const piece of this.#byOwner.get(owner)?.slice() ?? []) this.#drop(piece);
     this.#ahead.drop(owner);

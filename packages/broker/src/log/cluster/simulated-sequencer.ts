@@ -273,6 +273,7 @@ export class SimulatedSequencer implements SequencerTables {
     for (const { number, aborted, ...snapshot } of snapshots) {
       const partition = this.partitions[number]!;
       for (const entry of aborted) {
+        if (entry.lastOffset < (partition.snapshot?.offset ?? 0)) continue;
         if (partition.aborted.every(({ lastOffset }) => lastOffset !== entry.lastOffset))
           partition.aborted.push(entry);
       }

@@ -46,8 +46,10 @@ export class SimulatedUpkeep implements Upkeep {
       const partition = partitions[number]!;
       return !partition.deleted && partition.leaderEpoch === leaderEpoch;
     });
-    const covered = ({ baseOffset, nextOffset }: StoredRow, by: Replacement['rows'][number]): boolean =>
-      baseOffset >= by.baseOffset && nextOffset <= by.nextOffset;
+    const covered = (
+      { baseOffset, nextOffset, level }: StoredRow,
+      by: Replacement['rows'][number],
+    ): boolean => baseOffset >= by.baseOffset && nextOffset <= by.nextOffset && level <= by.level;
     for (const row of held) {
       if (partitions[row.number]!.rows.filter((old) => covered(old, row)).length !== row.replaces)
         return 'lost';

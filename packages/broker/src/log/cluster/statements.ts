@@ -245,14 +245,15 @@ export const ROWS: Statement = {
 
 /**
  * $1 partitions, $2 offsets, $3 epochs, $4 and $5 where the contents lie in $6 (no length: there is none). Of the aborted transactions: $7 partitions, $8 markers,
- * $9 first offsets, $10 producers, $11 last stable offsets.
+ * $9 first offsets, $10 producers, $11 last stable offsets. Those below the snapshot that is there were saved with it, and compaction may have taken them away since.
  */
 export const SAVE_SNAPSHOTS: Statement = {
   name: 'log_snapshots',
   text: `
     with marked as (
       insert into aborted_transactions (partition_id, last_offset, first_offset, producer_id, last_stable_offset)
-      select * from unnest($7::int[], $8::bigint[], $9::bigint[], $10::bigint[], $11::bigint[])
+      select * from unnest($7::int[], $8::bigint[], $9::bigint[], $10::bigint[], $11::bigint[]) as a (id, last_offset)
+      where a.last_offset >= coalesce((select next_offset from snapshots where partition_id = a.id), 0)
       on conflict do nothing
     )
     insert into snapshots as s (partition_id, next_offset, epochs, content)

@@ -95,6 +95,10 @@ await onBothKinds('upkeep', (begin) => {
     const row = replacing(number, { level: 2, length: 1 });
     const inline = [Buffer.from('B')];
     assert.equal(await upkeep.replace({ rows: [row], inline, object: undefined, abortMarkers: [3] }), 'done');
+    // Neither a merge nor a snapshot that comes late brings anything back.
+    const late = replacing(number, { replaces: 1, length: 1 });
+    assert.equal(await upkeep.replace({ rows: [late], inline, object: undefined }), 'lost');
+    await world.sequencer.saveSnapshots([{ number, offset: 6, content: undefined, epochs: [], aborted }]);
     assert.deepEqual(
       (await world.sequencer.aborted(number, 0, 100, 100)).map(({ lastOffset }) => lastOffset),
       [3, 5],

@@ -4,7 +4,7 @@
 //            used --no row names it-----> doomed ...
 //
 // Must stay true:
-//   - batches are replaced all together or not at all, and only by the partition's leader;
+//   - batches are replaced all together or not at all, and only by the partition's leader; a merged row never takes the place of a compacted one;
 //   - an object is doomed only when no commit can name it any more: its intent is taken away, or it was used and each row that named it has gone. Rows name an
 //     object from the commit on that takes its intent, never later;
 //   - readers that found a row just before it went have a while to read its object.
