@@ -23,7 +23,6 @@ import { defineApi, type RequestContext, type Services } from './services.ts';
 
 /** From this version on an empty list means no topic; before, all. */
 const NULL_MEANS_ALL_VERSION = 1;
-const ALLOW_AUTO_CREATE_VERSION = 4;
 /** Versions 10 and 11 have topic ids in the request, but no answer to them. */
 const TOPIC_IDS_VERSION = 12;
 
@@ -67,9 +66,8 @@ async function describeAsked(
     }
     return topics;
   }
-  const mayCreate =
-    (context.apiVersion < ALLOW_AUTO_CREATE_VERSION || request.allowAutoTopicCreation) &&
-    services.settings.autoCreateTopicsEnable;
+  // Versions that cannot say it are read as allowing it.
+  const mayCreate = request.allowAutoTopicCreation && services.settings.autoCreateTopicsEnable;
   const named = request.topics ?? [];
   if (
     context.apiVersion < TOPIC_IDS_VERSION &&

@@ -32,7 +32,7 @@ import { defineApi, type RequestContext, type Services } from './services.ts';
 const TOPIC_IDS_VERSION = 13;
 /** From this version on the answer can name the current leader (KIP-951). */
 const LEADER_VERSION = 10;
-/** Partitions that are appended to without a pause. */
+/** Topics and partitions that are appended to without a pause. */
 const PARTITIONS_AT_ONCE = 100;
 /** acks=all */
 const ALL_REPLICAS = -1;
@@ -44,6 +44,8 @@ export const produce = defineApi<ProduceRequest, ProduceResponse>({
   handle(services, context, request) {
     // Counted before it is appended: no request that is on its way behind this one starts when this one is too much.
     countProduced(services, context);
+    // As the guard has seen them: an id that becomes known later was not checked.
+    const { topicNamesById } = services.metadata.image;
     return new Promise((resolve, reject) => {
       const response = newProduceResponse();
       const problem = transactionProblem(request);
@@ -56,12 +58,13 @@ export const produce = defineApi<ProduceRequest, ProduceResponse>({
       let partitionsDone = 0;
       const appendSome = (): boolean => {
         let left = PARTITIONS_AT_ONCE;
-        for (; topicsDone < request.topicData.length; topicsDone++, partitionsDone = 0) {
+        for (; topicsDone < request.topicData.length; topicsDone++, partitionsDone = 0, left--) {
+          if (left <= 0) return false;
           const topic = request.topicData[topicsDone] as TopicProduceData;
           if (response.responses.length === topicsDone)
             response.responses.push(newTopicProduceResponse({ name: topic.name, topicId: topic.topicId }));
           const { partitionResponses } = response.responses[topicsDone] as TopicProduceResponse;
-          const name = topicName(services, topic, context.apiVersion);
+          const name = topicName(topicNamesById, topic, context.apiVersion);
           for (; partitionsDone < topic.partitionData.length; partitionsDone++, left--) {
             if (left === 0) return false;
             const data = topic.partitionData[partitionsDone] as PartitionProduceData;
@@ -107,11 +110,13 @@ function countProduced({ quotas, clock }: Services, context: RequestContext): vo
   if (quotas.active) context.throttle(quotas.produced(context, context.requestBytes, clock.monotonic()));
 }
 
-function topicName(services: Services, topic: TopicProduceData, version: number): string | undefined {
+function topicName(
+  names: ReadonlyMap<string, string>,
+  topic: TopicProduceData,
+  version: number,
+): string | undefined {
   if (version < TOPIC_IDS_VERSION) return topic.name;
-  return isZeroUuid(topic.topicId)
-    ? undefined
-    : services.metadata.image.topicNamesById.get(uuidToString(topic.topicId));
+  return isZeroUuid(topic.topicId) ? undefined : names.get(uuidToString(topic.topicId));
 }
 
 function appendTo(

@@ -22,10 +22,12 @@ export const metadata: Guard<MetadataRequest, MetadataResponse> = (asking, reque
       : newMetadataResponseTopic({ errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED, name }),
   );
   const all = request.topics === null || request.topics.length === 0;
-  // Before version 1 no names stand for all topics: where all that were named are refused, one of them has to stay.
+  // Before version 1 no names stand for all topics: where all that were named are refused, one of them has to stay, and must not be made.
   const emptied = !all && kept.length === 0;
   return {
-    allowed: { ...request, topics: all ? request.topics : emptied ? refused.slice(0, 1) : kept },
+    allowed: emptied
+      ? { ...request, topics: refused.slice(0, 1), allowAutoTopicCreation: false }
+      : { ...request, topics: all ? request.topics : kept },
     finish(response) {
       const seen = emptied
         ? []

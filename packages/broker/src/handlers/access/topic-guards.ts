@@ -33,7 +33,7 @@ import {
   type DescribeTopicPartitionsRequest,
   type DescribeTopicPartitionsResponse,
 } from '@moldau/protocol/generated/describe-topic-partitions.ts';
-import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { ErrorCode, errorMessage } from '@moldau/protocol/generated/errors.ts';
 import {
   newListOffsetsPartitionResponse,
   newListOffsetsTopicResponse,
@@ -46,7 +46,7 @@ import {
   type OffsetForLeaderEpochRequest,
   type OffsetForLeaderEpochResponse,
 } from '@moldau/protocol/generated/offset-for-leader-epoch.ts';
-import { uuidToString } from '@moldau/protocol/uuid.ts';
+import { isZeroUuid, uuidToString } from '@moldau/protocol/uuid.ts';
 import { AclOperation, ResourceType } from '../../image/acl-binding.ts';
 import { TOPIC_OPERATIONS } from '../authorized-operations.ts';
 import { split, type Asking, type Guard } from './guard.ts';
@@ -54,6 +54,9 @@ import { TOPIC_REFUSED } from './refusal-text.ts';
 
 const errorCode = ErrorCode.TOPIC_AUTHORIZATION_FAILED;
 const REFUSED = { errorCode, errorMessage: TOPIC_REFUSED };
+const inWords = (code: ErrorCode) => ({ errorCode: code, errorMessage: errorMessage(code) });
+const UNKNOWN_NAME = inWords(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+const UNKNOWN_ID = inWords(ErrorCode.UNKNOWN_TOPIC_ID);
 
 export const createTopics: Guard<CreateTopicsRequest, CreateTopicsResponse> = (asking, request) => {
   const creates = asking.cluster(AclOperation.CREATE);
@@ -98,18 +101,20 @@ export const deleteTopics: Guard<DeleteTopicsRequest, DeleteTopicsResponse> = (a
   const deletesAll = asking.cluster(AclOperation.DELETE);
   const deletes = (name: string): boolean => deletesAll || asking.topic(AclOperation.DELETE, name);
   const describes = (name: string): boolean => deletesAll || asking.topic(AclOperation.DESCRIBE, name);
-  const mayAsk = (name: string): boolean => deletes(name) || (!topics.has(name) && describes(name));
-  const byName = split(request.topicNames, mayAsk);
+  // That there is none is said here: by the time that the handler decides there may be one.
+  const refusalOf = (name: string) =>
+    newDeletableTopicResult({ ...(!topics.has(name) && describes(name) ? UNKNOWN_NAME : REFUSED), name });
+  const byName = split(request.topicNames, deletes);
   const byState = split(request.topics, ({ name, topicId }) => {
-    if (name !== null) return mayAsk(name);
-    const known = topicNamesById.get(uuidToString(topicId));
-    return known === undefined || deletes(known);
+    const known = name ?? topicNamesById.get(uuidToString(topicId));
+    return known === undefined ? deletesAll || isZeroUuid(topicId) : deletes(known);
   });
   const refusals = [
-    ...byName.refused.map((name) => newDeletableTopicResult({ ...REFUSED, name })),
+    ...byName.refused.map(refusalOf),
     ...byState.refused.map(({ name, topicId }) => {
-      if (name !== null) return newDeletableTopicResult({ ...REFUSED, name });
-      const known = topicNamesById.get(uuidToString(topicId)) ?? '';
+      if (name !== null) return refusalOf(name);
+      const known = topicNamesById.get(uuidToString(topicId));
+      if (known === undefined) return newDeletableTopicResult({ ...UNKNOWN_ID, topicId, name });
       return newDeletableTopicResult({ ...REFUSED, topicId, name: describes(known) ? known : null });
     }),
   ];

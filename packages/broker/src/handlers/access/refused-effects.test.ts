@@ -1,0 +1,64 @@
+// A refusal is not only an answer: nothing of what was refused has happened.
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { ErrorCode } from '@moldau/protocol';
+import { metadataRequest, metadataResponse } from '@moldau/protocol/generated/metadata.ts';
+import { createAclsRequest, createAclsResponse } from '@moldau/protocol/generated/create-acls.ts';
+import { AclOperation } from '../../image/acl-binding.ts';
+import { aclOf } from '../../testing/acls.ts';
+import { ask } from '../../testing/ask.ts';
+import { createTopic, deleteTopic } from '../../testing/calls.ts';
+import { authenticate, handshake } from '../../testing/login-calls.ts';
+import type { SimulatedClient } from '../../testing/simulated-client.ts';
+import { simulate, type SimulatedCluster } from '../../testing/simulated-cluster.ts';
+
+const settings = [
+  'listeners=PLAINTEXT://broker:9092,IN://broker:9093',
+  'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,IN:SASL_PLAINTEXT',
+  'sasl.enabled.mechanisms=PLAIN',
+  'listener.name.in.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret";',
+  'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+  'super.users=User:ANONYMOUS',
+];
+
+async function asAlice(cluster: SimulatedCluster): Promise<SimulatedClient> {
+  const client = await cluster.connect(1);
+  await handshake(client, 'PLAIN');
+  await authenticate(client, '\0alice\0secret');
+  return client;
+}
+
+const topicsOf = (cluster: SimulatedCluster): string[] => [
+  ...cluster.running.brokers[0]!.services.metadata.image.topics.keys(),
+];
+
+test('to ask for a topic does not make it, in any version, for who may not', () =>
+  simulate({ settings }, async (cluster) => {
+    const alice = await asAlice(cluster);
+    for (let version = 0; version <= metadataRequest.highestVersion; version++) {
+      const { topics } = await ask(
+        alice,
+        metadataRequest,
+        metadataResponse,
+        { topics: [{ name: 'mine' }] },
+        version,
+      );
+      assert.equal(topics[0]?.errorCode, ErrorCode.TOPIC_AUTHORIZATION_FAILED);
+    }
+    await cluster.sleep(500);
+    assert.deepEqual(topicsOf(cluster), []);
+  }));
+
+test('who may only describe a topic does not delete it while it is being made', () =>
+  simulate({ settings }, async (cluster) => {
+    const [admin, alice] = [await cluster.connect(), await asAlice(cluster)];
+    const { patternType: resourcePatternType, ...rule } = aclOf({ operation: AclOperation.DESCRIBE });
+    await ask(admin, createAclsRequest, createAclsResponse, {
+      creations: [{ ...rule, resourcePatternType }],
+    });
+    for (let round = 0; round < 20; round++) {
+      await Promise.all([createTopic(admin, 'orders'), deleteTopic(alice, 'orders')]);
+      assert.deepEqual(topicsOf(cluster), ['orders']);
+      await deleteTopic(admin, 'orders');
+    }
+  }));
