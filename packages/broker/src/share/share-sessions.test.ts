@@ -20,3 +20,16 @@ test('a session that ends while its partitions are added or forgotten takes and 
   const next = begin('b');
   assert.deepEqual([sessions.add(next, at(0)), sessions.add(next, at(1))], [true, false]);
 });
+
+test('where partitions are too many, a much larger session gives way', () => {
+  const ended: string[] = [];
+  const sessions = new ShareSessions({ maxSessions: 10, maxPartitions: 10 }, ({ memberId }) =>
+    ended.push(memberId),
+  );
+  const [greedy, modest] = ['greedy', 'modest'].map(
+    (id) => sessions.create('group', id, connection) as ShareSession,
+  );
+  for (let partition = 0; partition < 10; partition++) sessions.add(greedy!, at(partition));
+  assert.deepEqual([sessions.add(greedy!, at(10)), sessions.add(modest!, at(0))], [false, true]);
+  assert.deepEqual(ended, ['greedy']);
+});

@@ -101,7 +101,7 @@ export class ShareSessions {
     const key = keyOf(partition);
     // One that has ended counts no more.
     if (session.ended || session.partitions.has(key)) return true;
-    if (this.#partitions >= this.#limits.maxPartitions) return false;
+    if (this.#partitions >= this.#limits.maxPartitions && !this.#makeRoomFor(session)) return false;
     session.partitions.set(key, partition);
     this.#partitions++;
     return true;
@@ -116,6 +116,15 @@ export class ShareSessions {
     if (this.#sessions.get(session.groupId)?.get(session.memberId) !== session) return;
     this.#remove(session);
     this.#onEnd(session);
+  }
+
+  /** The largest one ends, unless it is of about the same size: those would send each other away in turn. */
+  #makeRoomFor(session: ShareSession): boolean {
+    const all = this.#sessions.values().flatMap((members) => members.values());
+    const largest = all.reduce((one, other) => (other.partitions.size > one.partitions.size ? other : one));
+    if (largest.partitions.size <= 2 * (session.partitions.size + 1)) return false;
+    this.end(largest);
+    return true;
   }
 
   #remove(session: ShareSession): void {

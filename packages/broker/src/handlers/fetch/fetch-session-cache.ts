@@ -71,7 +71,7 @@ export class FetchSessionCache {
       this.#own(session, owner);
     }
     this.#count(session);
-    if (session.targets.size > this.#maxOfOne) this.remove(session.id);
+    if (session.targets.weight > this.#maxOfOne) this.remove(session.id);
     while (this.#partitions > this.#limits.maxPartitions) this.remove(this.#largest().id);
   }
 
@@ -91,7 +91,7 @@ export class FetchSessionCache {
     nowMs: number,
     owner: SessionOwner,
   ): FetchSession | undefined {
-    if (!this.#makeRoom(targets.size, nowMs, owner)) return undefined;
+    if (!this.#makeRoom(targets.weight, nowMs, owner)) return undefined;
     let id = 0;
     while (id === 0 || this.#sessions.has(id)) id = this.#random.integer(0x7fff_ffff);
     const session = new FetchSession(id, usesTopicIds, targets, nowMs);
@@ -124,7 +124,7 @@ export class FetchSessionCache {
   #freeSlot(size: number, nowMs: number): boolean {
     const [oldest] = this.#sessions.values() as Iterable<FetchSession> as [FetchSession];
     const idle = nowMs - oldest.lastUsedMs > SESSION_EVICTION_MS;
-    const smaller = nowMs - oldest.createdMs > SESSION_EVICTION_MS && oldest.targets.size < size;
+    const smaller = nowMs - oldest.createdMs > SESSION_EVICTION_MS && oldest.targets.weight < size;
     if (!idle && !smaller) return false;
     this.remove(oldest.id);
     return true;
@@ -142,7 +142,7 @@ export class FetchSessionCache {
   }
 
   #count(session: FetchSession): void {
-    const size = session.targets.size;
+    const size = session.targets.weight;
     this.#partitions += size - (this.#sizes.get(session) ?? 0);
     this.#sizes.set(session, size);
   }

@@ -9,6 +9,8 @@ import type { FetchPartition, FetchRequest } from '@moldau/protocol/generated/fe
 
 /** What one partition of a fetch takes in memory, in bytes, at most: measured, and rounded up. */
 export const TARGET_BYTES = 320;
+/** Likewise a topic: its name is kept twice, with up to two bytes a letter. */
+const topicBytes = (name: string): number => 256 + 4 * name.length;
 
 /** Version 13 names topics by id. */
 export const TOPIC_IDS_VERSION = 13;
@@ -51,9 +53,15 @@ export const TARGETS_BETWEEN_PAUSES = 128;
 export class FetchTargets implements Iterable<FetchTarget> {
   readonly #topics = new Map<string, TargetsOfTopic>();
   readonly #order = new Set<FetchTarget>();
+  #topicBytes = 0;
 
   get size(): number {
     return this.#order.size;
+  }
+
+  /** It takes as much memory as so many partitions. */
+  get weight(): number {
+    return this.size + Math.floor(this.#topicBytes / TARGET_BYTES);
   }
 
   [Symbol.iterator](): IterableIterator<FetchTarget> {
@@ -64,6 +72,7 @@ export class FetchTargets implements Iterable<FetchTarget> {
   async take(request: FetchRequest, version: number, pause: Pause): Promise<void> {
     let done = 0;
     for (const asked of request.topics) {
+      if (asked.partitions.length === 0) continue;
       const known = this.#topicOf(asked.topic, asked.topicId, version);
       for (const partition of asked.partitions) {
         this.#put(known, partition);
@@ -97,8 +106,12 @@ export class FetchTargets implements Iterable<FetchTarget> {
     const known = this.#topics.get(key);
     if (known !== undefined) return known;
     // The id is a view of the request, which must not stay in memory for it.
-    const topic = { topic: { name, id: id.slice(), idText }, byIndex: new Map<number, FetchTarget>() };
+    const topic = {
+      topic: { name, id: new Uint8Array(id), idText },
+      byIndex: new Map<number, FetchTarget>(),
+    };
     this.#topics.set(key, topic);
+    this.#topicBytes += topicBytes(name);
     return topic;
   }
 
@@ -132,7 +145,9 @@ export class FetchTargets implements Iterable<FetchTarget> {
     if (topic === undefined || target === undefined) return;
     topic.byIndex.delete(index);
     this.#order.delete(target);
-    if (topic.byIndex.size === 0) this.#topics.delete(key);
+    if (topic.byIndex.size > 0) return;
+    this.#topics.delete(key);
+    this.#topicBytes -= topicBytes(topic.topic.name);
   }
 }
 

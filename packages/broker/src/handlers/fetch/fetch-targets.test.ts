@@ -1,0 +1,31 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import {
+  newFetchPartition,
+  newFetchRequest,
+  newFetchTopic,
+  newForgottenTopic,
+} from '@moldau/protocol/generated/fetch.ts';
+import { FetchTargets, TARGET_BYTES } from './fetch-targets.ts';
+
+const noPause = (): undefined => undefined;
+const topic = 'x'.repeat(10_000);
+const partitions = [newFetchPartition()];
+
+test('a name counts for as long as it is kept, and is kept only with a partition', async () => {
+  const targets = new FetchTargets();
+  await targets.take(newFetchRequest({ topics: [newFetchTopic({ topic })] }), 12, noPause);
+  assert.equal(targets.weight, 0);
+  await targets.take(newFetchRequest({ topics: [newFetchTopic({ topic, partitions })] }), 12, noPause);
+  assert.ok(targets.weight * TARGET_BYTES > topic.length);
+  const forgottenTopicsData = [newForgottenTopic({ topic, partitions: [0] })];
+  await targets.forget(newFetchRequest({ forgottenTopicsData }), 12, noPause);
+  assert.equal(targets.weight, 0);
+});
+
+test('an id does not keep the request in memory that it came with', async () => {
+  const targets = new FetchTargets();
+  const topicId = Buffer.alloc(100_000, 1).subarray(0, 16);
+  await targets.take(newFetchRequest({ topics: [newFetchTopic({ topicId, partitions })] }), 13, noPause);
+  assert.equal([...targets][0]?.topic.id.buffer.byteLength, 16);
+});
