@@ -22,6 +22,8 @@ export const HALF_REQUEST_MS = 60_000;
 const BYTES_OF_MS = 100;
 /** A connection has to have logged in by then. */
 export const LOGIN_MS = 30_000;
+/** A peer whose connection is ended has so long to take its last answers. */
+const LINGER_MS = 10_000;
 
 const NO_BINDING = Buffer.alloc(0);
 
@@ -63,7 +65,11 @@ export class ClientSession implements ConnectionHandler, Peer {
   readonly connection: ClientConnection;
   /** Another broker of this process has opened it. */
   #isOwn: boolean | undefined;
-  readonly #openedMs: number;
+  /** When it was opened, or has last sent a request as somebody who is logged in: the one that begins a new log-in, too. */
+  #admittedMs: number;
+  /** Of its answers, at the last look whether it is idle. */
+  #takenBytes = 0;
+  #linger: Timer | undefined;
   readonly #door: Door;
   #userOfCertificate: string | undefined;
   #requestsBeforeLogin = 0;
@@ -77,8 +83,8 @@ export class ClientSession implements ConnectionHandler, Peer {
     const binding = (): Uint8Array => connection.secured?.binding() ?? NO_BINDING;
     const login = new Login(door.login, { address: connection.remote.host, binding });
     this.connection = { port: connection.remote.port, listener: door.name, login, software: undefined };
-    this.#openedMs = options.clock.monotonic();
-    this.lastActiveMs = this.#openedMs;
+    this.#admittedMs = options.clock.monotonic();
+    this.lastActiveMs = this.#admittedMs;
     const expel = (): void => this.#expel();
     this.#answers = new UnsentAnswers(connection, options.clock, options.accounts, expel);
     const holder = { moved: () => this.#moved(), expel };
@@ -94,6 +100,7 @@ export class ClientSession implements ConnectionHandler, Peer {
           // Nothing is sent any more, but what the request held is given back.
           answer(undefined);
         };
+        if (login.done) this.#admittedMs = this.lastActiveMs;
         if (!login.done || !login.admits(ApiKey.Produce)) this.#atTheDoor(received, answer, fail);
         else if (this.#user !== undefined || this.#enter(fail))
           options.dispatcher.dispatch(received, this, answer, fail);
@@ -135,8 +142,14 @@ export class ClientSession implements ConnectionHandler, Peer {
     return this.#connection.remote;
   }
 
-  get busy(): boolean {
-    return this.#pipeline.depth > 0 || this.#muted !== undefined;
+  /** Whether the peer has neither sent nor read since then, though it was its turn. To be asked from time to time. */
+  isIdleSince(oldestMs: number): boolean {
+    const { taken, tooMany } = this.#answers;
+    if (taken > this.#takenBytes && this.#connection.unsent > 0)
+      this.lastActiveMs = this.#options.clock.monotonic();
+    this.#takenBytes = taken;
+    const waitsForBroker = (this.#pipeline.depth > 0 && !tooMany) || this.#muted !== undefined;
+    return !waitsForBroker && this.lastActiveMs < oldestMs;
   }
 
   mute(ms: number): void {
@@ -169,6 +182,8 @@ export class ClientSession implements ConnectionHandler, Peer {
   }
 
   end(): void {
+    if (this.#closed) return;
+    this.#linger ??= this.#options.clock.setTimer(LINGER_MS, () => this.#connection.destroy());
     this.#connection.end();
   }
 
@@ -215,6 +230,7 @@ export class ClientSession implements ConnectionHandler, Peer {
     else if (error !== undefined)
       this.#options.logger.debug({ remote: this.remote, err: error }, 'a connection broke');
     this.#muted?.cancel();
+    this.#linger?.cancel();
     this.#requests.close();
     this.#answers.close();
     this.#pipeline.close();
@@ -298,7 +314,7 @@ export class ClientSession implements ConnectionHandler, Peer {
 
   /** It should have logged in by now. */
   late(nowMs: number): boolean {
-    if (nowMs - this.#openedMs <= LOGIN_MS) return false;
+    if (nowMs - this.#admittedMs <= LOGIN_MS) return false;
     if (this.#door.tls !== undefined && this.#connection.secured === undefined) return true;
     return !this.connection.login.done && this.principal !== BROKER_PRINCIPAL;
   }

@@ -228,3 +228,14 @@ test('requests behind a refused one hold no memory, however often somebody comes
       for (let i = 0; i < 3; i++) assert.equal((await versions(client)).errorCode, ErrorCode.NONE);
     },
   ));
+
+test('a peer that takes none of its answers is idle, and does not keep its place by that', () =>
+  simulate({ settings: ['connections.max.idle.ms=20000', 'max.connections.per.ip=1'] }, async (cluster) => {
+    const deaf = await cluster.connect();
+    await createTopic(deaf, 'topic');
+    await produce(deaf, 'topic', batchOf(['x'.repeat(900_000)]));
+    deaf.pause();
+    for (let i = 0; i < 10; i++) deaf.send(fetchRequest, fetchOf('topic', 0), 12);
+    await cluster.sleep(70_000);
+    assert.equal((await versions(await cluster.connect())).errorCode, ErrorCode.NONE);
+  }));

@@ -191,7 +191,7 @@ export class ConnectionServer {
           session.end();
           continue;
         }
-        if (connectionsMaxIdleMs < 0 || session.busy || session.lastActiveMs >= oldest) continue;
+        if (connectionsMaxIdleMs < 0 || !session.isIdleSince(oldest)) continue;
         logger.debug({ remote: session.remote }, 'an idle connection was closed (connections.max.idle.ms)');
         session.end();
       }

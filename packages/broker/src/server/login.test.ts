@@ -178,3 +178,17 @@ test('a login that is over has to be made anew before anything else', () =>
     await cluster.sleep(2000);
     await assert.rejects(metadata(client), Disconnected);
   }));
+
+test('who logs in anew on an old connection has as long for it as at first', () =>
+  simulate({ settings: [...SETTINGS, 'connections.max.reauth.ms=3600000'] }, async (cluster) => {
+    await makeUser(cluster, 'al', 'secret');
+    const client = await atTheDoor(cluster);
+    for (let i = 0; i < 4; i++) {
+      await handshake(client, 'PLAIN');
+      await cluster.sleep(LOGIN_MS / 2);
+      assert.equal((await authenticate(client, '\0al\0secret')).errorCode, 0);
+    }
+    await handshake(client, 'PLAIN');
+    await cluster.sleep(2 * LOGIN_MS);
+    assert.equal(client.over, true);
+  }));
