@@ -58,3 +58,10 @@ test('bytes that are no batch, or one without a producer, name none', () => {
   assert.equal(sentBatch(sequenced(['a'], -1, -1)), undefined);
   assert.deepEqual(sentBatch(sequenced(['a'], 3, 9, 2)), { producerId: 3, epoch: 2, sequence: 9 });
 });
+
+test('a name that no topic can have is not kept', () => {
+  const refused = new RefusedAhead();
+  const [name, batch] = ['x'.repeat(30_000), { producerId: 7, epoch: 0, sequence: 0 }];
+  refused.note(refused, name, batch, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, 0);
+  assert.equal(refused.reason(refused, name, { ...batch, sequence: 1 }, 1), undefined);
+});

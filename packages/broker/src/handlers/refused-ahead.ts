@@ -21,6 +21,8 @@ import { PRODUCER_WINDOW } from '../partition/producer-state.ts';
 const ON_ITS_WAY_MS = 500;
 /** Beyond it the oldest is forgotten: then a client is told what Kafka tells. */
 const MAX_PARTITIONS = 1000;
+/** Of a topic with a partition's number. No longer one ever exists, and a thousand of them would take megabytes. */
+const MAX_NAME_LENGTH = 300;
 const SEQUENCES = 0x8000_0000;
 
 /** Names a batch of an idempotent producer. */
@@ -50,7 +52,7 @@ export class RefusedAhead {
 
   /** `batch`, the first of its kind or behind another, was answered with `error`. */
   note(connection: object, partition: string, batch: SentBatch, error: ErrorCode, nowMs: number): void {
-    if (!isRetriable(error)) return;
+    if (!isRetriable(error) || partition.length > MAX_NAME_LENGTH) return;
     let refused = this.#byConnection.get(connection);
     if (refused === undefined) this.#byConnection.set(connection, (refused = new Map()));
     const known = refused.get(partition);
