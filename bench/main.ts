@@ -13,7 +13,7 @@ import { METRICS, summarize, type Failure, type Figure, type Sample } from './me
 import { coresInUse, NOISY_CORES } from './other-work.ts';
 import { parseOptions, USAGE, UsageError, type Options } from './options.ts';
 import { comparison, markdown, number, type RunResult } from './report.ts';
-import { clusterScenario } from './scenario-cluster.ts';
+import { clusterScenarios } from './scenario-cluster.ts';
 import { compactedScenario } from './scenario-compacted.ts';
 import { durableScenario } from './scenario-durable.ts';
 import { groupsScenario, jobsScenario } from './scenario-groups.ts';
@@ -36,7 +36,7 @@ const SCENARIOS: readonly Scenario[] = [
   partitionsScenario,
   transactionsScenario,
   compactedScenario,
-  clusterScenario,
+  ...clusterScenarios,
   groupsScenario,
   jobsScenario,
   tlsScenario,

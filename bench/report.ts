@@ -36,7 +36,7 @@ the consumer's joining. librdkafka rows: rdkafka_performance, acks=all, linger.m
 consumer in one process at a fixed pace, linger.ms=0, counted from the moment a record was due. CPU: user and
 system time of the server by bytes of record values. Server busy: cores in use during the load; well below 1 means that the
 load was the limit. Transactions: librdkafka, linger.ms=0, a commit counted from the last produce. Compacted: segments of 16 MB, dirty at
-1 percent, the cleaner's defaults otherwise, size taken 90 s after the load. Memory: resident, idle 3 s after the start and at its peak. Start: from the spawn of the command to
+1 percent, the cleaner's defaults otherwise, size taken 90 s after the load. Memory: resident, idle 25 s after the start and at its peak. Start: from the spawn of the command to
 the first answer to ApiVersions, in a data folder that was set up before. 1 KB is 1,024 bytes, 1 MB and 1 GB are powers of ten.`;
 
 export function number(value: number, digits: number): string {

@@ -5,7 +5,7 @@ import { connect } from '@moldau/client';
 import { median, type Figure } from './measurement.ts';
 import { listenerOn } from './process-tree.ts';
 import { throughput, withCpu, withDataDir, withServer, type Bench, type Scenario } from './scenario.ts';
-import type { Server } from './system.ts';
+import type { Server, System } from './system.ts';
 
 const RECORD_BYTES = 1_024;
 const RECORDS = 1_000_000;
@@ -17,21 +17,32 @@ const PARTITIONS = [10, 1_000];
 const SETTLED_MS = 15_000;
 const WARMUP_RECORDS = 500;
 
-export const clusterScenario: Scenario = {
-  name: 'cluster',
+const scenario = (
+  name: string,
+  measure: (server: Server, bench: Bench, system: System) => Promise<Figure[]>,
+): Scenario => ({
+  name,
   groups: ['cluster'],
   run: (system, bench) =>
     withDataDir(bench.dataDir, () =>
-      withServer(system, bench.dataDir, async (server) => {
-        const figures = await onePartition(server, bench);
-        for (const partitions of PARTITIONS)
-          figures.push(...(await manyPartitions(server, bench, partitions)));
-        if (!system.name.endsWith('-cluster')) return figures;
-        const value = await takeOver(server);
-        return [...figures, { group: 'cluster', row: 'the leader is killed', metric: 'takeOverMs', value }];
-      }),
+      withServer(system, bench.dataDir, (server) => measure(server, bench, system)),
     ),
-};
+});
+
+/** Two, as three brokers of Kafka on one core may not get through the second. */
+export const clusterScenarios: readonly Scenario[] = [
+  scenario('cluster, one partition', async (server, bench, { name }) => {
+    const figures = await onePartition(server, bench);
+    if (!name.endsWith('-cluster')) return figures;
+    const value = await takeOver(server);
+    return [...figures, { group: 'cluster', row: 'the leader is killed', metric: 'takeOverMs', value }];
+  }),
+  scenario('cluster, many partitions', async (server, bench) => {
+    const figures: Figure[] = [];
+    for (const partitions of PARTITIONS) figures.push(...(await manyPartitions(server, bench, partitions)));
+    return figures;
+  }),
+];
 
 async function onePartition(server: Server, bench: Bench): Promise<Figure[]> {
   const { address } = server;

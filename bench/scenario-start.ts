@@ -2,7 +2,7 @@
 // its folder with a JVM of its own) does not count: this is what a restart costs.
 //
 // Moldau is started in three ways: the program of a checkout, as most rows have it; that through `npm start`; and the command as it is installed, whose code is
-// in few files. Finding and linking 600 modules takes half of the first one's time.
+// in few files. Finding and linking 700 modules takes half of the first one's time.
 import type { Figure } from './measurement.ts';
 import { memory } from './process-tree.ts';
 import { withDataDir, withServer, type Scenario } from './scenario.ts';
