@@ -19,6 +19,8 @@ export const startScenario: Scenario = {
       await withServer(system, bench.dataDir, () => Promise.resolve());
       const server = await startOf(system, bench.dataDir);
       const figures = figuresOf('server', server);
+      // Kafka's one way stands against each of ours; an older Moldau's would pass for the same way.
+      if (system.name === 'moldau-before') return figures;
       for (const [row, other] of Object.entries(bench.otherStarts))
         figures.push(
           ...figuresOf(row, system.name === other.name ? await startOf(other, bench.dataDir) : server),
