@@ -236,16 +236,17 @@ export class Broker {
   }
 
   /** Whether another broker, one that answers, says that this one is no part of the cluster any more. */
-  async isLeftOut(): Promise<boolean> {
+  isLeftOut(): Promise<boolean> {
     const { metadata, brokerId } = this.services;
     const others = [...metadata.image.brokers.keys()].filter((id) => id !== brokerId);
-    const answers = await Promise.allSettled(
-      others.map((id) => this.#peers.ask(id, METADATA, newMetadataRequest({ topics: [] }))),
-    );
-    return answers.some(
-      (answer) =>
-        answer.status === 'fulfilled' && answer.value.brokers.every(({ nodeId }) => nodeId !== brokerId),
-    );
+    const answers = others.map((id) => this.#peers.ask(id, METADATA, newMetadataRequest({ topics: [] })));
+    // One that says so is enough: another may be silent for long.
+    return new Promise((resolve) => {
+      const heard = answers.map(async (answer) => {
+        if ((await answer).brokers.every(({ nodeId }) => nodeId !== brokerId)) resolve(true);
+      });
+      void Promise.allSettled(heard).then(() => resolve(false));
+    });
   }
 
   /** Stops taking connections and lets waiting requests go; what was appended is still committed by the logs. */
