@@ -270,7 +270,7 @@ describe('damage to a segment', () => {
     ['the base offset', 7],
     ['the length', 10],
   ] as const) {
-    it(`${what}: the batch is not served, the others are`, async () => {
+    it(`${what}: the batch is not served`, async () => {
       const world = await storedAndDamaged(
         'topic-0/00000000000000000000.log',
         50 * KB + offsetInBatch,
@@ -279,7 +279,7 @@ describe('damage to a segment', () => {
       const log = await world.open();
       await assert.rejects(readAll(world, log, 50), (error) => {
         assert(error instanceof LogError);
-        assert.equal(error.code, 'CORRUPT');
+        assert.equal(error.code, 'DAMAGED');
         assert.match(error.message, /topic-0\/00000000000000000000.log is damaged at byte 51200/);
         return true;
       });

@@ -1,4 +1,4 @@
-// Missing and damaged segments: their partition is out of service, or only their offsets are, and everything else goes on.
+// Missing and damaged segments: their partition is out of service, and everything else goes on.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
@@ -117,24 +117,30 @@ describe('a partition is out of service, and all others are served,', () => {
   });
 });
 
-it('offsets whose segment is gone are not skipped without a word, the others are read', async () => {
-  const world = await LogWorld.start({ tailMaxBytes: 0, flushBytes: 0 });
-  appendMany(await world.open(0, { ...TEST_CONFIG, segmentBytes: 1000 }), 20);
-  await world.settle(50);
-  for (const [gone, from, to] of [
-    [5, 10, 20],
-    [0, 10, 20],
-  ] as const) {
-    await world.run(world.store.close());
-    world.disk.processCrash();
-    world.disk = world.disk.restart();
-    await remove(world, `topic-0/${String(gone).padStart(20, '0')}.log`);
-    await world.openStore();
-    const log = await world.open();
-    await assert.rejects(readAll(world, log, gone), {
-      code: 'CORRUPT',
-      message: /from \d+ to 9: a file is missing/,
+describe('a read that meets damage in an older segment takes its partition out of service, beyond a restart:', () => {
+  const SECOND = 'topic-0/00000000000000000005.log';
+  for (const [what, harm, message] of [
+    ['the first is gone', (world) => remove(world, SEGMENT), /from 0 to 4: a file is missing/],
+    ['another is gone', (world) => remove(world, SECOND), /from 5 to 9: a file is missing/],
+    ['a byte is wrong', (world) => world.overwrite(SECOND, 300, Buffer.from([0xee])), /damaged at byte 200/],
+  ] as [string, (world: LogWorld) => Promise<void>, RegExp][]) {
+    it(what, async () => {
+      const world = await LogWorld.start({ tailMaxBytes: 0, flushBytes: 0 });
+      appendMany(await world.open(0, { ...TEST_CONFIG, segmentBytes: 1000 }), 20);
+      await world.settle(50);
+      await world.run(world.store.close());
+      world.disk.processCrash();
+      world.disk = world.disk.restart();
+      await harm(world);
+      await world.openStore();
+      const log = await world.open();
+      assert.deepEqual(await readAll(world, log, 10), range(10, 20));
+      await assert.rejects(readAll(world, log), { code: 'DAMAGED', message });
+      assert.throws(() => log.append([batchAt(log.endOffset)]), { code: 'DAMAGED' });
+      assert.equal(world.errors.length, 1);
+      await assertOthersServe(world);
+      await world.reopen();
+      assert.match((await world.open()).damage!.message, message);
     });
-    assert.deepEqual(await readAll(world, log, from), range(from, to));
   }
 });

@@ -1,11 +1,12 @@
-// Reads of one partition: from memory at once, from segments with a promise.
+// Reads of one partition: from memory at once, from segments with a promise. One that meets damage takes the partition out of service.
 import { LogError, type LogSlice, type ReadLimits } from '../../partition-log.ts';
+import { isDamage } from './damage.ts';
 import type { LogState } from './log-state.ts';
 import { NOTHING, sliceOf } from '../../piece.ts';
 import type { Segment } from '../segment/segment.ts';
 import { readTail } from '../../tail.ts';
 
-/** Batches from the one that holds `offset` on, as far as they are durable. @throws LogError (or rejects) DAMAGED, CORRUPT, IO */
+/** Batches from the one that holds `offset` on, as far as they are durable. @throws LogError (or rejects) DAMAGED, IO */
 export function readLog(log: LogState, offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice> {
   if (log.damage !== undefined) throw log.damage;
   const upTo = Math.min(limits.upToOffset, log.durableEndOffset);
@@ -15,10 +16,35 @@ export function readLog(log: LogState, offset: number, limits: ReadLimits): LogS
   if (number !== undefined) return readTail(log.tail, number, bounded);
   const segment = log.segments.find(offset);
   const piece = segment === undefined ? undefined : log.context.cache.find(segment, offset);
-  if (piece === undefined) return readSegments(log, offset, bounded);
+  if (piece === undefined) return readOrTakeOut(log, offset, bounded);
   const { slice, complete } = sliceOf(piece, offset, bounded);
   if (complete) log.context.cache.readAhead(piece);
   return slice;
+}
+
+async function readOrTakeOut(log: LogState, offset: number, limits: ReadLimits): Promise<LogSlice> {
+  try {
+    return await readSegments(log, offset, limits);
+  } catch (error) {
+    if (!isDamage(error)) throw readError(log, error);
+  }
+  // Only an operator brings it back. So once more, while nobody moves its files: damage is what is still there then.
+  return log.io.run(async () => {
+    if (log.damage !== undefined) throw log.damage;
+    try {
+      return await readSegments(log, offset, limits);
+    } catch (error) {
+      if (!isDamage(error) || log.closed) throw readError(log, error);
+      // The next checkpoint notes it: a start does not read old segments.
+      log.touch();
+      throw log.takeOut(error);
+    }
+  });
+}
+
+function readError({ folder }: LogState, cause: unknown): LogError {
+  if (cause instanceof LogError) return cause;
+  return new LogError('IO', `Cannot read ${folder}: ${(cause as Error).message}`, { cause });
 }
 
 async function readSegments(log: LogState, offset: number, limits: ReadLimits): Promise<LogSlice> {
@@ -60,9 +86,7 @@ async function readKnownSegments(
       if (segment.replaced && !log.closed) return undefined;
       // Retention took the segment away under the reader: there is nothing at this offset any more.
       if (segment.deleted || offset < log.startOffset || log.closed) return NOTHING;
-      throw error instanceof LogError
-        ? error
-        : new LogError('IO', `Cannot read ${log.folder}: ${(error as Error).message}`, { cause: error });
+      throw error;
     }
   }
   // Compaction may leave a gap at the end of a segment, and the next batch may be in no segment yet.
