@@ -42,3 +42,11 @@ test('no more is kept than allowed, and small and huge pieces are not kept at al
   assert.equal(memory.take(SMALLEST_PIECE - 1), undefined);
   assert.equal(memory.take(LARGEST_PIECE + 1), undefined);
 });
+
+test('pieces that nobody asks for any more make room for those that are', () => {
+  const memory = new ReusedMemory(LARGEST_PIECE);
+  memory.take(LARGEST_PIECE)!.release();
+  const small = memory.take(5000)!;
+  small.release();
+  assert.ok(memory.take(5000)!.bytes.buffer === small.bytes.buffer);
+});

@@ -2,8 +2,8 @@
 //
 //   size classes: 4 KB, 5, 6, 7, 8, 10, 12, 14, 16, 20 ... 2 MB      (four steps to each doubling: at most a fifth lies idle)
 //
-// Whoever needs bytes takes a piece of their class, or a fresh one; the last holder (see batch-memory.ts) puts it back. What is put back
-// beyond the limit is left to the garbage collector.
+// Whoever needs bytes takes a piece of their class, or a fresh one; the last holder (see batch-memory.ts) puts it back. Beyond the limit
+// the class that was not asked for longest leaves pieces to the garbage collector: what an earlier load has left does not keep out those of the present one.
 import assert from 'node:assert';
 import type { BatchMemory } from './batch-memory.ts';
 
@@ -12,9 +12,16 @@ export const SMALLEST_PIECE = 4 * 1024;
 export const LARGEST_PIECE = 2 * 1024 * 1024;
 const STEPS = 4;
 
+interface SizeClass {
+  readonly idle: Buffer[];
+  /** How many pieces of any size had been asked for when the last of this size was. */
+  askedAt: number;
+}
+
 export class ReusedMemory {
   readonly #maxIdleBytes: number;
-  readonly #idle = new Map<number, Buffer[]>();
+  readonly #classes = new Map<number, SizeClass>();
+  #asked = 0;
   #idleBytes = 0;
 
   /** @param maxIdleBytes how much is kept for later, over all sizes */
@@ -30,18 +37,26 @@ export class ReusedMemory {
   take(size: number): MemoryPiece | undefined {
     if (size < SMALLEST_PIECE || size > LARGEST_PIECE) return undefined;
     const pieceSize = classOf(size);
-    const idle = this.#idle.get(pieceSize)?.pop();
+    let sizeClass = this.#classes.get(pieceSize);
+    if (sizeClass === undefined) this.#classes.set(pieceSize, (sizeClass = { idle: [], askedAt: 0 }));
+    sizeClass.askedAt = ++this.#asked;
+    const idle = sizeClass.idle.pop();
     if (idle !== undefined) this.#idleBytes -= pieceSize;
     return new MemoryPiece(this, idle ?? Buffer.allocUnsafeSlow(pieceSize), size);
   }
 
   /** Only for MemoryPiece. */
   giveBack(bytes: Buffer): void {
-    if (this.#idleBytes + bytes.length > this.#maxIdleBytes) return;
+    this.#classes.get(bytes.length)!.idle.push(bytes);
     this.#idleBytes += bytes.length;
-    const pieces = this.#idle.get(bytes.length);
-    if (pieces === undefined) this.#idle.set(bytes.length, [bytes]);
-    else pieces.push(bytes);
+    while (this.#idleBytes > this.#maxIdleBytes) this.#idleBytes -= this.#leastWanted().idle.pop()!.length;
+  }
+
+  #leastWanted(): SizeClass {
+    let least: SizeClass | undefined;
+    for (const each of this.#classes.values())
+      if (each.idle.length > 0 && each.askedAt < (least?.askedAt ?? Infinity)) least = each;
+    return least!;
   }
 }
 
