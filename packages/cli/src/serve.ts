@@ -229,8 +229,9 @@ function collectAfterStart(): void {
   setTimeout(() => {
     if (performance.eventLoopUtilization(start).utilization > IDLE_BELOW) return;
     setFlagsFromString('--expose-gc');
-    const collect = runInNewContext('gc') as (how: { type: 'major'; execution: 'async' }) => Promise<void>;
-    void collect({ type: 'major', execution: 'async' });
+    const collect = runInNewContext('gc') as (how: object) => Promise<void>;
+    // Only this kind also gives back the room for young objects, and code that ran once.
+    void collect({ type: 'major', execution: 'async', flavor: 'last-resort' });
   }, SETTLED_AFTER_MS).unref();
 }
 
