@@ -161,6 +161,8 @@ export interface PartitionLog {
    * @throws LogError (or rejects) `CORRUPT`, `IO`
    */
   read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice>;
+  /** A `read` from `offset` on comes soon. Only where that may take a round trip, which begins now then. False: it is one at the tail. */
+  expectRead?(offset: number): boolean;
   /** The first batch, from `startOffset` on, that holds a record of `timestamp` or later; undefined when there is none. */
   findByTimestamp(timestamp: number): Promise<FoundBatch | undefined>;
   /** The batch that holds the record of the largest timestamp; undefined when the log is empty. */

@@ -12,6 +12,7 @@ import { leaderEpochError, type LedPartition } from '../led-partition.ts';
 import type { Services } from '../services.ts';
 import { nearReplica, readablePartition } from './near-replica.ts';
 import { TARGETS_BETWEEN_PAUSES, type FetchTarget, type Pause } from './fetch-targets.ts';
+import { UpcomingReads } from './upcoming-reads.ts';
 
 export interface FetchLimits {
   readonly maxBytes: number;
@@ -74,6 +75,7 @@ export async function readTargets(
   let full = false;
   let misfits = 0;
   let done = 0;
+  let upcoming: UpcomingReads<FetchTarget> | undefined;
   for (const target of targets) {
     done += 1;
     if (done % TARGETS_BETWEEN_PAUSES === 0) await limits.pause();
@@ -91,6 +93,12 @@ export async function readTargets(
       full ||= target.fetchOffset < upToOffset && limits.maxBytes <= byteLength;
       reads.push(read);
       continue;
+    }
+    if (partition.log.expectRead?.(target.fetchOffset) === true) {
+      upcoming ??= new UpcomingReads(targets, (next) =>
+        checkTarget(services, next, limits).partition?.log.expectRead?.(next.fetchOffset),
+      );
+      upcoming.reading(done, (limits.maxBytes - byteLength - room) / Math.max(1, room));
     }
     const readLimits = { maxBytes: room, atLeastOneBatch: byteLength === 0, upToOffset };
     const outcome = await readSlice(

@@ -20,7 +20,7 @@ import {
 import { NOTHING } from '../piece.ts';
 import { AbortedTransactions } from './aborted-transactions.ts';
 import type { ReadCache } from './read-cache.ts';
-import { readStored, type StoredLog } from './read-stored.ts';
+import { expectStored, readStored, type StoredLog } from './read-stored.ts';
 import type { Ends, FollowedPartition, Sequencer } from './sequencer.ts';
 
 /** With more aborted transactions since it was opened it should be opened anew: those before the next snapshot are in rows. */
@@ -104,6 +104,10 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
     const upToOffset = Math.min(limits.upToOffset, this.endOffset);
     if (offset >= upToOffset || offset < this.startOffset) return NOTHING;
     return readStored(this.#parts.cache, this, offset, { ...limits, upToOffset });
+  }
+
+  expectRead(offset: number): boolean {
+    return expectStored(this.#parts.cache, this, offset);
   }
 
   endOffsetOfEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined {

@@ -10,6 +10,9 @@ import type { StoredBatches, StoredPiece } from './stored-batches.ts';
 /** What a piece counts at least: those of partitions that are followed are small, and come 50 times a second. */
 const LEAST_BYTES = 4 * 1024;
 
+/** So many pieces that will be asked for are on their way at a time. */
+export const MAX_EXPECTED = 16;
+
 const weightOf = ({ bytes }: StoredPiece): number => Math.max(bytes.length, LEAST_BYTES);
 
 /** Whose batches they are. */
@@ -26,6 +29,7 @@ export class ReadCache {
   readonly #ahead: PiecesAhead<PieceOwner, StoredPiece>;
   /** How often: what was on its way meanwhile is as old as what was here. */
   readonly #forgotten = new WeakMap<PieceOwner, number>();
+  readonly #expected = new Map<PieceOwner, { readonly offset: number; readonly arrived: Promise<void> }>();
   #bytes = 0;
 
   constructor(
@@ -55,6 +59,27 @@ export class ReadCache {
    * cache may have dropped it by then. @throws LogError (rejects) CORRUPT, IO
    */
   async load(owner: PieceOwner, offset: number): Promise<StoredPiece | undefined> {
+    const expected = this.#expected.get(owner);
+    if (expected?.offset !== offset) return this.#load(owner, offset);
+    await expected.arrived;
+    const piece = this.find(owner, offset);
+    piece?.memory?.retain();
+    return piece ?? this.#load(owner, offset);
+  }
+
+  /** Begins to read what somebody is about to ask for. */
+  expect(owner: PieceOwner, offset: number): void {
+    if (this.#expected.size >= MAX_EXPECTED || this.#expected.has(owner)) return;
+    if (this.find(owner, offset) !== undefined) return;
+    const arrived = this.#load(owner, offset)
+      .then((piece) => piece?.memory?.release())
+      .finally(() => this.#expected.delete(owner));
+    // A failure is his who waits for it, or is met again.
+    arrived.catch(() => {});
+    this.#expected.set(owner, { offset, arrived });
+  }
+
+  async #load(owner: PieceOwner, offset: number): Promise<StoredPiece | undefined> {
     for (;;) {
       const forgotten = this.#forgotten.get(owner);
       const piece = await this.#read(owner, offset);

@@ -29,6 +29,13 @@ export function readStored(
   return hasBatchFrom(piece, offset) ? slice : loadSlice(cache, log, piece.toOffset, limits);
 }
 
+/** Begins to read what will be asked for. False: it does not lie in rows and objects. */
+export function expectStored(cache: ReadCache, log: StoredLog, offset: number): boolean {
+  const isStored = offset >= log.firstOffset && offset < log.storedEnd;
+  if (isStored) cache.expect(log, offset);
+  return isStored;
+}
+
 async function loadSlice(
   cache: ReadCache,
   log: StoredLog,

@@ -31,7 +31,7 @@ import { AbortedTransactions } from './aborted-transactions.ts';
 import { cleanableOf, compactRows, type CompactionParts, type LogToCompact } from './compact-rows.ts';
 import type { MergeMember } from './merger.ts';
 import type { ReadCache } from './read-cache.ts';
-import { readStored, type StoredLog } from './read-stored.ts';
+import { expectStored, readStored, type StoredLog } from './read-stored.ts';
 import { startByRetention } from './retention.ts';
 import type { CommitMember } from './section.ts';
 import type { OpenedPartition, Start } from './sequencer.ts';
@@ -209,6 +209,10 @@ export class SharedPartitionLog
     const number = this.tail.find(offset);
     if (number !== undefined) return readTail(this.tail, number, bounded);
     return readStored(this.#context.cache, this, offset, bounded);
+  }
+
+  expectRead(offset: number): boolean {
+    return expectStored(this.#context.cache, this, offset);
   }
 
   get firstOffset(): number {
