@@ -198,4 +198,13 @@ export const MIGRATIONS: readonly Migration[] = [
     needs: 6,
     sql: JOURNAL_SCHEMA,
   },
+  {
+    version: 7,
+    name: 'the journal keeps its space',
+    needs: 6,
+    sql: `
+      -- To give it back, vacuum would lock all commits out; and it is needed again at once.
+      alter table journal set (vacuum_truncate = false, toast.vacuum_truncate = false);
+    `,
+  },
 ];

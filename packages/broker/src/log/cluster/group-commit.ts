@@ -28,6 +28,9 @@ import type { SharedLogSettings } from './settings.ts';
 import { UploadPace } from './upload-pace.ts';
 import type { Upload, Uploads } from './uploads.ts';
 
+/** Commits of offsets, markers, single records: they do not wait for an upload because of a crowd. */
+const CROWDED_INLINE_BYTES = 4 * 1024;
+
 export interface GroupCommitParts {
   readonly clock: Clock;
   readonly sequencer: Sequencer;
@@ -98,8 +101,9 @@ export class GroupCommit {
     if (this.#stopped) return;
     this.#running = true;
     try {
-      const inline = this.#takeInline();
-      this.#upload();
+      const mostOfOne = this.#inlineLimit();
+      const inline = this.#takeInline(mostOfOne);
+      this.#upload(mostOfOne);
       const finished = this.#parts.uploads.takeFinished();
       if (inline.length > 0 || finished.length > 0) {
         await this.#commit(inline, finished);
@@ -120,8 +124,7 @@ export class GroupCommit {
   }
 
   /** What fits into the statement itself, partition by partition; the others go on waiting. */
-  #takeInline(): Section[] {
-    const { inlinePartitionMaxBytes } = this.#parts.settings;
+  #takeInline(mostOfOne: number): Section[] {
     const { room } = this.#budget;
     const sections: Section[] = [];
     const left: CommitMember[] = [];
@@ -130,11 +133,7 @@ export class GroupCommit {
       const { untakenBytes } = member;
       if (member.gone || untakenBytes === 0) {
         member.waiting = false;
-      } else if (
-        member.uploads === 0 &&
-        untakenBytes <= inlinePartitionMaxBytes &&
-        bytes + untakenBytes <= room
-      ) {
+      } else if (member.uploads === 0 && untakenBytes <= mostOfOne && bytes + untakenBytes <= room) {
         member.waiting = false;
         bytes += untakenBytes;
         sections.push(takeSection(member, Infinity));
@@ -147,23 +146,31 @@ export class GroupCommit {
     return sections;
   }
 
+  /**
+   * So many bytes of one partition go into the statement. Where there is no room for all that could, an object is written anyway, and a request is answered when its
+   * last batch counts: PostgreSQL would carry some of them for nothing. While the store stalls it carries what it can.
+   */
+  #inlineLimit(): number {
+    const { inlinePartitionMaxBytes } = this.#parts.settings;
+    let bytes = 0;
+    for (const { untakenBytes } of this.#waiting)
+      if (untakenBytes <= inlinePartitionMaxBytes) bytes += untakenBytes;
+    const isCrowded = bytes > this.#budget.room && this.#pace.stalledInMs > 0;
+    return isCrowded ? Math.min(inlinePartitionMaxBytes, CROWDED_INLINE_BYTES) : inlinePartitionMaxBytes;
+  }
+
   /** Begins an object with what is too much for the statement, unless more is coming. */
-  #upload(): void {
+  #upload(mostOfOne: number): void {
     const { clock, settings, uploads } = this.#parts;
     // A little behind an upload has its turn in a statement as soon as that is done.
-    const bulk = this.#waiting.filter(
-      (member) => member.uploads === 0 || member.untakenBytes > settings.inlinePartitionMaxBytes,
-    );
-    if (bulk.length === 0 || uploads.count >= settings.maxUploads) return;
+    const bulk = this.#waiting.filter((member) => member.uploads === 0 || member.untakenBytes > mostOfOne);
+    if (bulk.length === 0) return;
     const bytes = bulk.reduce((sum, member) => sum + member.untakenBytes, 0);
-    const waitMs = this.#pace.waitFor(bytes);
-    if (waitMs > 0) {
-      this.#uploadTimer ??= clock.setTimer(waitMs, () => {
-        this.#uploadTimer = undefined;
-        this.schedule();
-      });
-      return;
-    }
+    const isFull = uploads.count >= settings.maxUploads;
+    const waitMs = isFull ? this.#pace.stalledInMs : this.#pace.waitFor(bytes);
+    this.#uploadTimer?.cancel();
+    if (waitMs > 0) this.#uploadTimer = clock.setTimer(waitMs, () => this.schedule());
+    if (waitMs > 0 || isFull) return;
     this.#pace.begun();
     uploads.begin(takeSections(bulk, settings.objectMaxBytes));
   }
@@ -178,6 +185,7 @@ export class GroupCommit {
       const left = unsettled([...inline, ...finished.flatMap(({ sections }) => sections)]);
       if (left.size === 0) {
         this.#parts.uploads.done(finished);
+        this.#pace.ended(finished.length);
         return;
       }
       try {

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 
-import { decodeEntries, encodeEntries, settlementOf } from './journal.ts';
+import { decodeEntries, encodeEntries } from './journal.ts';
 import type { CommitRow } from './sequencer.ts';
+import { runsOf, settlementOf } from './settlement.ts';
 
 const KB = 1024;
 
@@ -26,7 +27,7 @@ it('puts small runs of many commits into rows of 256 KB at most, and tells of a 
     rows: [row(baseOffset, 100 * KB)],
     bytes: new Uint8Array(100 * KB).fill(turn),
   }));
-  const { heads, rows, inline, places } = settlementOf(entries);
+  const { heads, rows, inline, places } = settlementOf(entries, runsOf(entries));
   assert.deepEqual(
     rows.map(({ baseOffset, nextOffset, position, length }) => [baseOffset, nextOffset, position, length]),
     [

@@ -4,6 +4,7 @@ import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object
 
 import { KB, appendMany, basesOf, range } from '../log-fixture.ts';
 import type { PartitionLog } from '../partition-log.ts';
+import { MAX_EXPECTED } from './read-cache.ts';
 import { ClusterWorld } from './shared-log-fixture.ts';
 
 const PARTITIONS = 120;
@@ -45,4 +46,43 @@ test('whoever reads all of many partitions gets each part of their objects about
   for (const bases of read) assert.deepEqual(bases, range(0, ROUNDS));
   const once = stored / (1024 * KB) + world.objects.objects.size;
   assert(gets.callCount() < 2 * once, `${gets.callCount()} requests, where ${once} read everything`);
+});
+
+/** Each has been given a batch, together more than a statement takes; the last one a few bytes. */
+async function crowd(world: ClusterWorld): Promise<PartitionLog[]> {
+  const writer = world.start();
+  const logs: PartitionLog[] = [];
+  for (const partition of range(0, 40)) logs.push(await writer.lead(partition));
+  for (const log of logs) appendMany(log, 1, { size: log === logs.at(-1) ? 100 : 300 * KB });
+  return logs;
+}
+
+test('of a request that needs an object anyway, PostgreSQL carries only what is small', async () => {
+  const world = new ClusterWorld();
+  const logs = await crowd(world);
+  await world.settle(500);
+  assert(logs.every(({ durableEndOffset }) => durableEndOffset === 1));
+  assert.equal(Buffer.concat(world.sequencer.entries.map(({ bytes }) => bytes)).length, 100);
+  assert.equal(world.objects.requests.put, 1);
+});
+
+test('a crowd that waits for a store that is away does not keep others from PostgreSQL for long', async () => {
+  const world = new ClusterWorld();
+  world.objects.setAvailable(false);
+  const logs = await crowd(world);
+  await world.settle(100);
+  for (const log of logs) appendMany(log, 1, { size: 20 * KB });
+  await world.settle(2500);
+  assert.equal(logs.at(-1)!.durableEndOffset, 2);
+});
+
+test('reads that are announced go to the store side by side, so many at most, and once', async () => {
+  const world = new ClusterWorld({ tailMaxBytes: 0 });
+  const logs = (await crowd(world)).slice(0, -1);
+  await world.settle(500);
+  for (const log of logs) log.expectRead!(0);
+  assert.deepEqual(basesOf(await world.run(Promise.resolve(logs[0]!.read(0, LIMITS)))), [0]);
+  await world.settle(500);
+  assert.equal(world.objects.requests.get, MAX_EXPECTED);
+  assert.equal(logs.filter((log) => !(log.read(0, LIMITS) instanceof Promise)).length, MAX_EXPECTED);
 });

@@ -85,7 +85,12 @@ describe('merging', () => {
   });
 
   it('begins to read a long row near the offset', async () => {
-    const world = new ClusterWorld({ mergeMinRows: 4, mergeIntervalMs: 500, firstReadBytes: 64 * KB });
+    const world = new ClusterWorld({
+      mergeMinRows: 4,
+      mergeIntervalMs: 500,
+      firstReadBytes: 64 * KB,
+      settledObjectBytes: Infinity,
+    });
     const log = await world.start().lead(0);
     for (let commit = 0; commit < 40; commit++) {
       appendMany(log, 4, { size: 20 * KB });

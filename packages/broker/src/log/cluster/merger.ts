@@ -36,7 +36,7 @@ export interface MergeMember {
 export interface MergerParts {
   readonly clock: Clock;
   /** What commits have left in the journal becomes rows first. */
-  readonly sequencer: { settle(): Promise<void> };
+  readonly settler: { unhurried(): Promise<void> };
   readonly upkeep: Upkeep;
   readonly objects: ObjectStore;
   readonly ids: ObjectIds;
@@ -100,8 +100,8 @@ export class Merger {
 
   /** Merges until nothing is worth it. @throws DatabaseError, ObjectStoreError, LogError (rejects): nothing is lost */
   async run(): Promise<void> {
-    const { sequencer, settings } = this.#parts;
-    await sequencer.settle();
+    const { settler, settings } = this.#parts;
+    await settler.unhurried();
     // By number, as they lie in objects.
     const all = [...this.#parts.members()].sort((one, other) => one.number - other.number);
     const resting = all.filter((member) => this.#hasComeToRest(member));

@@ -27,8 +27,8 @@ import {
   type JournalPiece,
   type JournalPlace,
   type NotedCommit,
-  type Settlement,
 } from './journal.ts';
+import type { Settlement } from './settlement.ts';
 import { epochsText, inOrder, type OpenedRow } from './opened-rows.ts';
 import type {
   Followed,
@@ -225,7 +225,7 @@ export class PostgresSequencer implements SequencerTables {
     }));
   }
 
-  async settle({ places, heads, rows, inline }: Settlement): Promise<SettleOutcome> {
+  async settle({ places, heads, rows, inline, object: written }: Settlement): Promise<SettleOutcome> {
     const [answer] = await this.#database.query<{ outcome: SettleOutcome }>(SETTLE, [
       places.map(({ writer }) => writer),
       places.map(({ turn }) => turn),
@@ -242,6 +242,8 @@ export class PostgresSequencer implements SequencerTables {
       rows.map(({ position }) => position),
       rows.map(({ length }) => length),
       Buffer.concat(inline),
+      rows.map(({ parts }) => (parts === undefined ? null : Buffer.from(parts).toString('hex'))),
+      written === undefined ? [] : [written],
     ]);
     return answer!.outcome;
   }

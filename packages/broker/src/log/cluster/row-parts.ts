@@ -24,10 +24,14 @@ export class RowParts {
   #end = 0;
 
   add(bytes: Uint8Array, at: number, size: number): void {
+    this.addBatches(batchBaseOffset(bytes, at), recordsMaxTimestamp(bytes, at), size);
+  }
+
+  /** Several that stay together, from `offset` on. */
+  addBatches(offset: number, maxTimestamp: number, size: number): void {
     const last = this.#parts.at(-1);
-    const maxTimestamp = recordsMaxTimestamp(bytes, at);
     if (last === undefined || this.#end - last.position >= PART_BYTES)
-      this.#parts.push({ offset: batchBaseOffset(bytes, at), position: this.#end, maxTimestamp });
+      this.#parts.push({ offset, position: this.#end, maxTimestamp });
     else last.maxTimestamp = Math.max(last.maxTimestamp, maxTimestamp);
     this.#end += size;
   }

@@ -4,7 +4,8 @@
 //   journal   what was committed and not settled yet: no other method but `journal` finds it
 //
 // Must stay true: a commit names the turn, and does nothing when it is another one; a partition has one writer at a time.
-import type { JournalEntry, JournalPiece, JournalPlace, NotedCommit, Settlement } from './journal.ts';
+import type { JournalEntry, JournalPiece, JournalPlace, NotedCommit } from './journal.ts';
+import type { Settlement } from './settlement.ts';
 import type { CommitRow, Ends, OpenedPartition, Owned, PartitionToOpen, Sequencer } from './sequencer.ts';
 
 export interface SequencerTables extends Omit<Sequencer, 'open' | 'claim' | 'commit' | 'follow'> {
@@ -41,7 +42,7 @@ export interface Followed {
 
 /**
  * - `done`     rows of deleted partitions were left out
- * - `changed`  others have settled some of it meanwhile
+ * - `changed`  others have settled some of it meanwhile, or its object was given up
  * - `broken`   a partition does not end where its new rows begin: somebody has written who must not
  */
 export type SettleOutcome = 'done' | 'changed' | 'broken';

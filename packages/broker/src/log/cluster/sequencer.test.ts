@@ -133,7 +133,7 @@ await onBothKinds('sequencer', (begin) => {
     const journal = new FollowedJournal(world.tables);
     await journal.look([read.number]);
     assert.equal((await journal.rows(read.number, 3, LIMITS))?.[0]?.object, object);
-    await new TurnSequencer(world.tables, newObjectId(random)).settleAll();
+    await new TurnSequencer(world.tables, newObjectId(random)).settler.all();
     assert.equal(await journal.rows(read.number, 3, LIMITS), undefined, 'nor is its object known any more');
     assert.deepEqual(await texts(also, 0), ['yz!'], 'settled behind its back');
     assert.deepEqual(await ends(read, also), [5, 3]);

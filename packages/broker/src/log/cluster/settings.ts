@@ -8,14 +8,18 @@ export interface SharedLogSettings extends TailLimits {
   readonly inlinePartitionMaxBytes: number;
   /** PostgreSQL takes no more than this of batches in the long run, but for a few bytes of each commit: all else goes to objects. */
   readonly inlineBytesPerSecond: number;
-  /** Commits that lie in the journal are settled when they have so many bytes, which are in memory until then. With twice as many commits wait. */
+  /** Commits that lie in the journal are settled when they have so many bytes, which are in memory until then. With three times as many commits wait. */
   readonly settleBytes: number;
+  /** So many bytes of them are worth an object. */
+  readonly settledObjectBytes: number;
   /** An upload begins as soon as so much waits for one ... */
   readonly objectBytes: number;
   /** ... or no more has come for so long ... */
   readonly uploadLookMs: number;
-  /** ... or the one before began so long ago. */
+  /** ... or the one before ended so long ago. */
   readonly uploadWaitMs: number;
+  /** When no upload has ended for so long, nothing waits for the store that can do without it. */
+  readonly uploadStalledMs: number;
   /** An object takes what waits, but no more than this (a single batch is never split). */
   readonly objectMaxBytes: number;
   /** Uploads under way at a time. */
@@ -45,7 +49,7 @@ export interface SharedLogSettings extends TailLimits {
   readonly mergeMinRows: number;
   /** Merged rows have at most so many bytes; a merge has all of them in memory. */
   readonly mergedMaxBytes: number;
-  /** Merged rows up to this size stay in PostgreSQL: an object for each would cost more. */
+  /** Settled and merged rows up to this size stay in PostgreSQL: an object for each would cost more. */
   readonly mergedInlineMaxBytes: number;
   /** A log with less that is dirty is not compacted by itself. */
   readonly compactMinBytes: number;
@@ -74,9 +78,11 @@ export const DEFAULT_SHARED_LOG_SETTINGS: SharedLogSettings = {
   inlinePartitionMaxBytes: 512 * KB,
   inlineBytesPerSecond: 16 * MB,
   settleBytes: 8 * MB,
+  settledObjectBytes: 1 * MB,
   objectBytes: 4 * MB,
   uploadLookMs: 10,
   uploadWaitMs: 100,
+  uploadStalledMs: 2_000,
   objectMaxBytes: 16 * MB,
   maxUploads: 4,
   reservedObjects: 64,

@@ -50,7 +50,7 @@ export class ClusterWorld {
 
   /** What commits have left in the journal becomes rows, as it does by itself after a while. */
   emptyJournal(): Promise<void> {
-    return new TurnSequencer(this.sequencer, 'somebody').settleAll();
+    return new TurnSequencer(this.sequencer, 'somebody').settler.all();
   }
 }
 

@@ -25,7 +25,7 @@ import { TailMemory } from '../tail-memory.ts';
 import { Followers } from './followers.ts';
 import { GroupCommit } from './group-commit.ts';
 import { Merger } from './merger.ts';
-import { ObjectIds, newObjectId } from './object-ids.ts';
+import { ObjectIds, newObjectId, writeObject } from './object-ids.ts';
 import { OpenRequests } from './open-requests.ts';
 import { Outage } from './outage.ts';
 import { PostgresSequencer } from './postgres-sequencer.ts';
@@ -101,7 +101,13 @@ export class ClusterLogStore implements SharedLogStore {
     const { clock, random, objects, logger } = options;
     const { upkeep } = tables;
     const settings = { ...DEFAULT_SHARED_LOG_SETTINGS, ...options.settings };
-    const sequencer = new TurnSequencer(tables.sequencer, newObjectId(random), settings);
+    const upload = async (body: readonly Uint8Array[]): Promise<string> => {
+      const id = await ids.take();
+      await writeObject(objects, ids, id, body);
+      return id.id;
+    };
+    const sequencer = new TurnSequencer(tables.sequencer, newObjectId(random), { settings, upload });
+    const { settler } = sequencer;
     this.#clock = clock;
     this.#settings = settings;
     this.#tables = tables;
@@ -140,9 +146,9 @@ export class ClusterLogStore implements SharedLogStore {
     this.followed = new Followers(this.#context);
     this.#logger = logger;
     const members = (): Iterable<SharedPartitionLog> => this.#open.values();
-    this.#merger = new Merger({ clock, sequencer, upkeep, objects, ids, logger, settings, members });
+    this.#merger = new Merger({ clock, settler, upkeep, objects, ids, logger, settings, members });
     this.#compactor = new Compactor({ clock, logger, cleaner, logs: members });
-    this.#sweeper = new Sweeper({ clock, random, sequencer, upkeep, objects, logger, settings });
+    this.#sweeper = new Sweeper({ clock, random, settler, upkeep, objects, logger, settings });
     this.#retentionLater();
   }
 

@@ -17,13 +17,8 @@ import type {
   Start,
   StoredRow,
 } from './sequencer.ts';
-import {
-  storedRow,
-  type JournalEntry,
-  type JournalPiece,
-  type JournalPlace,
-  type Settlement,
-} from './journal.ts';
+import { storedRow, type JournalEntry, type JournalPiece, type JournalPlace } from './journal.ts';
+import type { Settlement } from './settlement.ts';
 import type {
   Followed,
   HeldPartition,
@@ -234,7 +229,9 @@ export class SimulatedSequencer implements SequencerTables {
       .slice(0, JOURNAL_ROWS);
   }
 
-  async settle({ places, heads, rows, inline }: Settlement): Promise<SettleOutcome> {
+  async settle({ places, heads, rows, inline, object: written }: Settlement): Promise<SettleOutcome> {
+    const isGivenUp = written !== undefined && this.objects.get(written)?.state !== 'intent';
+    if (isGivenUp && !this.#leftOut.intent) return 'changed';
     const settled = new Set(places.map(({ writer, turn }) => `${turn} ${writer}`));
     const left = this.entries.filter(({ writer, turn }) => !settled.has(`${turn} ${writer}`));
     if (this.entries.length - left.length !== places.length) return 'changed';
@@ -244,6 +241,7 @@ export class SimulatedSequencer implements SequencerTables {
       if (!partition.deleted && !follows && !this.#leftOut.offset) return 'broken';
     }
     this.entries = left;
+    if (written !== undefined) this.use(written);
     const bytes = Buffer.concat(inline);
     for (const row of rows) {
       const partition = this.partitions[row.number]!;
@@ -252,7 +250,7 @@ export class SimulatedSequencer implements SequencerTables {
       partition.bytes += row.length;
       const { object, position, length } = row;
       const own = object === undefined ? bytes.subarray(position, position + length) : undefined;
-      partition.rows.push(storedRow(row, own));
+      partition.rows.push({ ...storedRow(row, own), parts: row.parts });
     }
     return 'done';
   }

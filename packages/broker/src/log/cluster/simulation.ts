@@ -126,6 +126,8 @@ class Simulation {
       reservationMs: 2000,
       mergeIntervalMs: 1000,
       mergeMinRows: 4,
+      settleBytes: 16 * KB,
+      settledObjectBytes: 3 * KB,
       mergedMaxBytes: 64 * KB,
       mergedInlineMaxBytes: 2 * KB,
       sweepIntervalMs: 2000,

@@ -181,13 +181,16 @@ export const JOURNAL: Statement = {
 /**
  * $1 writers and $2 turns of what is settled. Of the partitions: $3 numbers, $4 and $5 where their new rows begin and end, $6 how many offsets and $7 how many
  * bytes these have. Of the rows: $8 numbers, $9 base and $10 next offsets, $11 timestamps, $12 objects, $13 positions, $14 lengths. $15 the bytes that are in
- * no object.
+ * no object. $16 the parts of each row, in hex. $17 the object that was written for them, or none.
  */
 export const SETTLE: Statement = {
   name: 'log_settle',
   text: `
-    with places as materialized (
+    with intents as materialized (
+      select id from objects where id = any ($17::uuid[]) and state = 'intent' for update
+    ), places as materialized (
       select j.writer, j.turn from unnest($1::uuid[], $2::bigint[]) as settled (writer, turn) join journal j using (writer, turn)
+      where (select count(*) from intents) = cardinality($17::uuid[])
       order by j.writer, j.turn
       for update of j
     ), heads as materialized (
@@ -207,12 +210,14 @@ export const SETTLE: Statement = {
       update partitions p set next_offset = heads.next_offset, bytes = p.bytes + heads.length
       from heads join held using (id)
       where p.id = heads.id and (select outcome from outcome) = 'done'
+    ), used as (
+      update objects set state = 'used', since = now() where id in (select id from intents) and (select outcome from outcome) = 'done'
     ), stored as (
-      insert into batches (partition_id, base_offset, next_offset, max_timestamp, object_id, position, length, bytes)
+      insert into batches (partition_id, base_offset, next_offset, max_timestamp, object_id, position, length, bytes, parts)
       select id, base_offset, next_offset, max_timestamp, object_id, case when object_id is null then 0 else position end, length,
-             case when object_id is null then substring($15::bytea from position + 1 for length) end
-      from unnest($8::int[], $9::bigint[], $10::bigint[], $11::bigint[], $12::uuid[], $13::int[], $14::int[])
-        as r (id, base_offset, next_offset, max_timestamp, object_id, position, length)
+             case when object_id is null then substring($15::bytea from position + 1 for length) end, decode(parts, 'hex')
+      from unnest($8::int[], $9::bigint[], $10::bigint[], $11::bigint[], $12::uuid[], $13::int[], $14::int[], $16::text[])
+        as r (id, base_offset, next_offset, max_timestamp, object_id, position, length, parts)
       join held using (id)
       where (select outcome from outcome) = 'done'
     )

@@ -10,7 +10,7 @@ export interface SweeperParts {
   readonly clock: Clock;
   readonly random: Random;
   /** What dead processes have left in the journal may be of deleted topics only: nobody else settles that. */
-  readonly sequencer: { settleAll(): Promise<void> };
+  readonly settler: { leftOver(): Promise<void> };
   readonly upkeep: Upkeep;
   readonly objects: ObjectStore;
   readonly logger: LogLogger | undefined;
@@ -40,8 +40,8 @@ export class Sweeper {
 
   /** @throws DatabaseError, ObjectStoreError (rejects): the rest goes the next time */
   async run(): Promise<void> {
-    const { sequencer, upkeep, objects, settings } = this.#parts;
-    await sequencer.settleAll();
+    const { settler, upkeep, objects, settings } = this.#parts;
+    await settler.leftOver();
     while (!this.#stopped && (await upkeep.purge(ROWS_AT_ONCE)));
     const emptied = await upkeep.emptied();
     const forgotten = emptied.filter((partition) => this.#emptied.has(partition));

@@ -55,7 +55,7 @@ export async function fillRows(
       lostObjects: [],
       refused: [],
     });
-    await sequencer.settle();
+    await sequencer.settler.own();
     from += text.length;
   }
 }

@@ -14,10 +14,7 @@
 //   - an answer that is older than the last claim tells nothing of what is held.
 import { DatabaseError } from '../../database/database.ts';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
-import { LogError } from '../partition-log.ts';
-import { Serial } from '../serial.ts';
 import { FollowedJournal } from './followed-journal.ts';
-import { ROW_BYTES, settlementOf, type JournalEntry, type JournalPlace } from './journal.ts';
 import type { HeldPartition, SequencerTables } from './sequencer-tables.ts';
 import type {
   Claim,
@@ -38,37 +35,7 @@ import type {
   StoredRow,
 } from './sequencer.ts';
 import { DEFAULT_SHARED_LOG_SETTINGS } from './settings.ts';
-
-/** What a row counts besides its bytes: those that name objects stay as many as they are, others come together. */
-const BYTES_OF_ROW = 100;
-const BYTES_OF_OBJECT_ROW = 1000;
-/** With room for the commit that goes over it, which would make a row of its own. */
-const NEARLY_FULL_BYTES = 0.9 * ROW_BYTES;
-
-interface Unsettled {
-  readonly entries: JournalEntry[];
-  /** By partition: where the first of its batches begin. */
-  readonly from: Map<number, number>;
-  bytes: number;
-}
-
-function newUnsettled(): Unsettled {
-  return { entries: [], from: new Map(), bytes: 0 };
-}
-
-function weightOf({ rows, bytes }: JournalEntry): number {
-  let weight = bytes.length;
-  for (const { object } of rows) weight += object === undefined ? BYTES_OF_ROW : BYTES_OF_OBJECT_ROW;
-  return weight;
-}
-
-function joined(one: Unsettled, other: Unsettled): Unsettled {
-  return {
-    entries: [...one.entries, ...other.entries],
-    from: new Map([...other.from, ...one.from]),
-    bytes: one.bytes + other.bytes,
-  };
-}
+import { Settler, type SettlerOptions } from './settler.ts';
 
 interface Held extends HeldPartition {
   nextOffset: number;
@@ -79,24 +46,21 @@ interface Held extends HeldPartition {
 export class TurnSequencer implements Sequencer {
   readonly #tables: SequencerTables;
   readonly #writer: string;
-  readonly #settleBytes: number;
   readonly #held = new Map<number, Held>();
   /** Undefined: not known. */
   #turn: number | undefined;
   /** When all was asked for the last time. */
   #claimedAt = -1;
-  readonly #settles = new Serial();
   readonly #followed: FollowedJournal;
-  /** What this process has committed cannot be right: it must not go on. */
-  #failure: LogError | undefined;
-  /** What only the journal has. */
-  #unsettled = newUnsettled();
-  /** What is being settled. */
-  #settling = newUnsettled();
+  readonly settler: Settler;
 
   /** `writer`: an id that nobody had before. */
-  constructor(tables: SequencerTables, writer: string, { settleBytes } = DEFAULT_SHARED_LOG_SETTINGS) {
-    this.#settleBytes = settleBytes;
+  constructor(
+    tables: SequencerTables,
+    writer: string,
+    options: SettlerOptions = { settings: DEFAULT_SHARED_LOG_SETTINGS },
+  ) {
+    this.settler = new Settler(tables, options);
     this.#tables = tables;
     this.#followed = new FollowedJournal(tables);
     this.#writer = writer;
@@ -104,7 +68,7 @@ export class TurnSequencer implements Sequencer {
 
   async open(asked: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]> {
     const tables = this.#tables;
-    if (await tables.take(this.#writer, asked)) await this.settleAll();
+    if (await tables.take(this.#writer, asked)) await this.settler.all();
     const { turn, partitions } = await tables.open(this.#writer, asked);
     if (this.#claimedAt === -1 && partitions.some((found) => found !== undefined)) {
       // These are the first ones: nothing was committed before.
@@ -122,7 +86,7 @@ export class TurnSequencer implements Sequencer {
 
   async claim(asked: readonly Owned[]): Promise<ReadonlyMap<number, Claim>> {
     await this.#tables.endTurn(this.#writer);
-    await this.#settleUpTo({ writer: this.#writer, turn: Number.MAX_SAFE_INTEGER });
+    await this.settler.upTo({ writer: this.#writer, turn: Number.MAX_SAFE_INTEGER });
     const { turn, held } = await this.#tables.claim(this.#writer, asked);
     this.#turn = turn;
     this.#claimedAt = turn;
@@ -139,8 +103,8 @@ export class TurnSequencer implements Sequencer {
   }
 
   async commit(group: CommitGroup): Promise<CommitOutcome> {
-    if (this.#failure !== undefined) throw this.#failure;
-    if (this.#unsettled.bytes >= 2 * this.#settleBytes) await this.settle();
+    if (this.settler.failure !== undefined) throw this.settler.failure;
+    if (this.settler.isFull) await this.settler.own();
     const turn = this.#turn;
     const refused =
       turn === undefined ? group.heads.map(({ number }) => number) : this.#refusedOf(group.heads);
@@ -165,7 +129,11 @@ export class TurnSequencer implements Sequencer {
       throw error;
     }
     this.#turn = turn + 1;
-    this.#noted(heads, { writer: this.#writer, turn, ...noted });
+    for (const { number, nextOffset } of heads) {
+      const held = this.#held.get(number);
+      if (held !== undefined) held.nextOffset = nextOffset;
+    }
+    this.settler.noted({ writer: this.#writer, turn, ...noted });
     return { lostObjects: [], refused };
   }
 
@@ -180,71 +148,6 @@ export class TurnSequencer implements Sequencer {
     return refused;
   }
 
-  #noted(heads: readonly CommitHead[], entry: JournalEntry): void {
-    for (const { number, baseOffset, nextOffset } of heads) {
-      const held = this.#held.get(number);
-      if (held !== undefined) held.nextOffset = nextOffset;
-      if (!this.#unsettled.from.has(number)) this.#unsettled.from.set(number, baseOffset);
-    }
-    const { entries } = this.#unsettled;
-    entries.push(entry);
-    this.#unsettled.bytes += weightOf(entry);
-    // Once rows are nearly full nothing is gained by waiting, and commits wait behind a large settlement in PostgreSQL's log.
-    const dueBytes = Math.min(this.#settleBytes, this.#unsettled.from.size * NEARLY_FULL_BYTES);
-    // What fails now is tried again, at the latest by who reads.
-    if (this.#unsettled.bytes >= dueBytes && this.#settling.entries.length === 0)
-      this.settle().catch(() => {});
-  }
-
-  /** Puts what the journal has of this process where all others find it. @throws DatabaseError, LogError (rejects) */
-  settle(): Promise<void> {
-    return this.#settles.run(async () => {
-      if (this.#unsettled.entries.length === 0) return;
-      this.#settling = this.#unsettled;
-      this.#unsettled = newUnsettled();
-      try {
-        const isDone = await this.#settle(this.#settling.entries);
-        if (!isDone) await this.#settleUpTo(this.#settling.entries.at(-1)!);
-      } catch (error) {
-        if (error instanceof LogError) this.#failure = error;
-        this.#unsettled = joined(this.#settling, this.#unsettled);
-        throw error;
-      } finally {
-        this.#settling = newUnsettled();
-      }
-    });
-  }
-
-  /** The same of all that the journal has now. Not of what comes meanwhile: in a busy cluster that has no end. */
-  async settleAll(): Promise<void> {
-    for (const last of await this.#tables.journalEnds()) await this.#settleUpTo(last);
-  }
-
-  async #settleUpTo(last: JournalPlace): Promise<void> {
-    for (;;) {
-      const entries = await this.#tables.journal(last);
-      if (entries.length === 0) return;
-      if ((await this.#settle(entries)) && entries.at(-1)!.turn === last.turn) return;
-    }
-  }
-
-  /** False: others have done some of it. */
-  async #settle(entries: readonly JournalEntry[]): Promise<boolean> {
-    const outcome = await this.#tables.settle(settlementOf(entries));
-    if (outcome !== 'broken') return outcome === 'done';
-    throw new LogError(
-      'FAILED',
-      'PostgreSQL has batches that do not begin where their partitions end: the database was restored to an older state, or a standby that lacked the newest ' +
-        'commits has taken over.',
-    );
-  }
-
-  /** Where a partition is read from `offset` on, all that counts there is to be found. */
-  async #settled(number: number, offset: number): Promise<void> {
-    const from = this.#settling.from.get(number) ?? this.#unsettled.from.get(number) ?? Infinity;
-    if (offset >= from) await this.settle();
-  }
-
   follow(numbers: readonly number[]): Promise<ReadonlyMap<number, Ends>> {
     return this.#followed.look(numbers);
   }
@@ -256,32 +159,32 @@ export class TurnSequencer implements Sequencer {
   async rows(number: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]> {
     const noted = await this.#followed.rows(number, offset, limits);
     if (noted !== undefined) return noted;
-    await this.#settled(number, offset);
+    await this.settler.ownAt(number, offset);
     return this.#tables.rows(number, offset, limits);
   }
 
   async spans(number: number, offset: number, maxRows: number): Promise<readonly Span[]> {
-    await this.#settled(number, offset);
+    await this.settler.ownAt(number, offset);
     return this.#tables.spans(number, offset, maxRows);
   }
 
   async findTime(number: number, offset: number, timestamp: number): Promise<Span | undefined> {
-    await this.#settled(number, Infinity);
+    await this.settler.ownAt(number, Infinity);
     return this.#tables.findTime(number, offset, timestamp);
   }
 
   async findLargestTime(number: number, offset: number): Promise<Span | undefined> {
-    await this.#settled(number, Infinity);
+    await this.settler.ownAt(number, Infinity);
     return this.#tables.findLargestTime(number, offset);
   }
 
   async moveStart(partition: Owned, offset: number): Promise<Start | undefined> {
-    await this.#settled(partition.number, offset);
+    await this.settler.ownAt(partition.number, offset);
     return this.#tables.moveStart(partition, offset);
   }
 
   async look(asked: readonly PartitionToFollow[]): Promise<readonly (FollowedPartition | undefined)[]> {
-    await this.settleAll();
+    await this.settler.all();
     const found = await this.#tables.look(asked);
     await this.#tables.confirm();
     return found;

@@ -4,7 +4,7 @@ import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 
 import { UploadPace } from './upload-pace.ts';
 
-const SETTINGS = { objectBytes: 4000, uploadLookMs: 10, uploadWaitMs: 100 };
+const SETTINGS = { objectBytes: 4000, uploadLookMs: 10, uploadWaitMs: 100, uploadStalledMs: 2000 };
 
 it('uploads at once what comes after a pause, or is enough', () => {
   const pace = new UploadPace(new SimulatedClock(), SETTINGS);
@@ -17,6 +17,7 @@ it('waits while more comes, but not for ever', () => {
   const clock = new SimulatedClock();
   const pace = new UploadPace(clock, SETTINGS);
   pace.begun();
+  pace.ended(1);
   for (let ms = 0; ms < 100; ms += 10) {
     assert.equal(pace.waitFor(ms + 1), 10, `after ${ms} ms`);
     clock.advance(10);
@@ -28,10 +29,24 @@ it('does not wait for those who wait for an answer themselves', () => {
   const clock = new SimulatedClock();
   const pace = new UploadPace(clock, SETTINGS);
   pace.begun();
+  pace.ended(1);
   clock.advance(4);
   assert.equal(pace.waitFor(500), 6);
   clock.advance(6);
   assert.equal(pace.waitFor(500), 10);
   clock.advance(10);
+  assert.equal(pace.waitFor(500), 0);
+});
+
+it('gathers behind uploads that are under way, until none has ended for long', () => {
+  const clock = new SimulatedClock();
+  const pace = new UploadPace(clock, SETTINGS);
+  pace.begun();
+  clock.advance(500);
+  pace.begun();
+  assert.equal(pace.waitFor(500), 1500);
+  pace.ended(1);
+  assert.equal(pace.waitFor(500), 2000);
+  clock.advance(2000);
   assert.equal(pace.waitFor(500), 0);
 });

@@ -1,0 +1,107 @@
+// Much that was committed in small pieces leaves PostgreSQL when it is settled, and nothing depends on the store for that.
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+
+import { KB, TOPIC_ID, appendMany, range, readAll } from '../log-fixture.ts';
+import type { PartitionLog } from '../partition-log.ts';
+import { newObjectId } from './object-ids.ts';
+import { decodeParts } from './row-parts.ts';
+import { ClusterWorld } from './shared-log-fixture.ts';
+import { LIMITS, group, onBothKinds, random } from './tables-fixture.ts';
+import { TurnSequencer } from './turn-sequencer.ts';
+
+const AT_ONCE = { intentMs: 0, graceMs: 0, againMs: 0 };
+const LONG = 'x'.repeat(300 * KB);
+
+await onBothKinds('settler', (begin) => {
+  /** Two long commits of one partition and a short one of another, whose upload has begun. */
+  async function uploading() {
+    const world = await begin();
+    const id = newObjectId(random);
+    const upload = Promise.withResolvers<string>();
+    const sequencer = new TurnSequencer(world.tables, newObjectId(random), {
+      settings: { settleBytes: Infinity, settledObjectBytes: KB, mergedInlineMaxBytes: 10 },
+      upload: () => upload.promise,
+    });
+    for (const partition of [1, 2]) await world.lead(partition, 0);
+    const [long, short] = await sequencer.open(
+      [1, 2].map((partition) => ({ topicId: TOPIC_ID, partition, leaderEpoch: 0 })),
+    );
+    assert(long !== undefined && short !== undefined);
+    await sequencer.reserve([id]);
+    await sequencer.commit(group({ to: long, from: 0, texts: [LONG] }, { to: short, from: 0, texts: ['a'] }));
+    await sequencer.commit(group({ to: long, from: LONG.length, texts: [LONG] }));
+    const settled = sequencer.settler.unhurried();
+    const finish = (): Promise<void> => {
+      upload.resolve(id);
+      return settled;
+    };
+    const places = async ({ number } = long) =>
+      (await sequencer.rows(number, 0, LIMITS)).map(({ object, bytes }) => object ?? bytes?.length);
+    return { world, sequencer, id, long, short, finish, places };
+  }
+
+  it('names an object for long runs, keeps short ones, and forgets nothing that came meanwhile', async () => {
+    const { world, sequencer, id, long, short, finish, places } = await uploading();
+    await sequencer.commit(group({ to: short, from: 1, texts: ['bc'] }));
+    await finish();
+    assert.deepEqual(await places(), [id]);
+    const [row] = await sequencer.rows(long.number, 0, LIMITS);
+    assert.deepEqual(
+      decodeParts(row!.parts).map(({ position }) => position),
+      [0, LONG.length],
+    );
+    assert.equal(await world.upkeep.doom(AT_ONCE), 0);
+    await sequencer.settler.own();
+    assert.deepEqual(await places(short), [1, 2]);
+  });
+
+  it('lets no reader wait for the upload, whose object is swept then', async () => {
+    const { world, finish, places } = await uploading();
+    assert.deepEqual(await places(), [LONG.length, LONG.length]);
+    await finish();
+    assert.equal(await world.upkeep.doom(AT_ONCE), 1);
+  });
+
+  it('names no object that the sweeper has given up', async () => {
+    const { world, finish, places } = await uploading();
+    assert.equal(await world.upkeep.doom(AT_ONCE), 1);
+    await finish();
+    assert.deepEqual(await places(), [LONG.length, LONG.length]);
+  });
+
+  it('leaves commits of others to them, unless they are still there the next time', async () => {
+    const { world } = await uploading();
+    await world.sequencer.settler.leftOver();
+    assert.equal((await world.tables.journalEnds()).length, 1);
+    await world.sequencer.settler.leftOver();
+    assert.deepEqual(await world.tables.journalEnds(), []);
+  });
+});
+
+/** 1 MB a second. */
+async function write(world: ClusterWorld, log: PartitionLog, commits: number): Promise<void> {
+  for (let commit = 0; commit < commits; commit++) {
+    appendMany(log, 1, { size: 100 * KB });
+    await world.settle(100);
+  }
+}
+
+it('a steady writer costs an object every few seconds, and nothing is read back for it', async (t) => {
+  const world = new ClusterWorld();
+  const readBack = t.mock.method(world.upkeep, 'inlineBytes').mock;
+  await write(world, await world.start().lead(0), 140);
+  await world.settle(20_000);
+  assert.deepEqual([world.objects.requests.put, world.objects.requests.get, readBack.callCount()], [3, 0, 0]);
+  assert.deepEqual(await readAll(world, await world.start().lead(0, 1)), range(0, 140));
+});
+
+it('he goes on while the store is away, and the journal stays small', async () => {
+  const world = new ClusterWorld({ settleBytes: 1024 * KB });
+  const log = await world.start().lead(0);
+  world.objects.setAvailable(false);
+  await write(world, log, 140);
+  assert.equal(log.durableEndOffset, 140);
+  assert(world.sequencer.entries.length <= 32);
+  assert.deepEqual(await readAll(world, await world.start().lead(0, 1)), range(0, 140));
+});
