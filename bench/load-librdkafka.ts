@@ -81,10 +81,19 @@ export class LibrdkafkaLoad {
     this.#programs = programs;
   }
 
-  /** Sends `records` to partition 0 and waits for every acknowledgement of acks=all; returns records per second. */
-  async produce(address: string, topic: string, recordSize: number, records: number): Promise<number> {
+  /** Sends `records` to partition 0 and waits for every acknowledgement of acks=all; returns records per second. `settings`: `name=value` each. */
+  async produce(
+    address: string,
+    topic: string,
+    recordSize: number,
+    records: number,
+    settings: readonly string[] = [],
+  ): Promise<number> {
     const what = ['-P', '-a', '-1', '-s', String(recordSize), '-X', `linger.ms=${LINGER_MS}`];
-    return this.#perform(address, topic, records, what);
+    return this.#perform(address, topic, records, [
+      ...what,
+      ...settings.flatMap((setting) => ['-X', setting]),
+    ]);
   }
 
   /** Reads `records` of partition 0 from its start; returns records per second. */

@@ -12,6 +12,7 @@ import { checkDataDir, machine, UnsuitableDisk } from './machine.ts';
 import { METRICS, summarize, type Failure, type Figure, type Sample } from './measurement.ts';
 import { coresInUse, NOISY_CORES } from './other-work.ts';
 import { parseOptions, USAGE, UsageError, type Options } from './options.ts';
+import { PAIRED_USAGE, pairedBench } from './paired/paired-bench.ts';
 import { comparison, markdown, number, type RunResult } from './report.ts';
 import { clusterScenarios } from './scenario-cluster.ts';
 import { compactedScenario } from './scenario-compacted.ts';
@@ -211,12 +212,13 @@ function cleanUpAtExit(dataDir: string): void {
 
 const readNote = (name: string): string => readFileSync(name, 'utf8');
 
-/** Benches of their own, by their first word: of client libraries, and of connectors. */
+/** Benches of their own, by their first word: of client libraries, of connectors, and of a change. */
 const OTHERS: Readonly<
   Record<string, { usage: string; run: (args: readonly string[], dataDir: string) => Promise<string> }>
 > = {
   client: { usage: CLIENT_USAGE, run: (args, dataDir) => clientBench(args, dataDir, readNote) },
   connect: { usage: CONNECT_USAGE, run: connectorBench },
+  paired: { usage: PAIRED_USAGE, run: pairedBench },
 };
 
 async function runOther(name: string, args: readonly string[]): Promise<number> {

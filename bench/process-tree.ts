@@ -74,6 +74,12 @@ export function cpuSeconds(pids: readonly number[]): number {
   return sum;
 }
 
+/** The same to the nanosecond, of the threads that live now: for short loads, during which none ends. */
+export function threadSeconds(pids: readonly number[]): number {
+  const threads = pids.flatMap((pid) => readdirSync(`/proc/${pid}/task`).map((id) => `${pid}/task/${id}`));
+  return threads.reduce((sum, id) => sum + Number.parseInt(readProc(id, 'schedstat') ?? '0', 10), 0) / 1e9;
+}
+
 export function memory(pids: readonly number[]): Memory {
   let resident = 0;
   let peak = 0;

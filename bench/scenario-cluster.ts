@@ -13,8 +13,8 @@ const RECORDS = 1_000_000;
 const HOT_RECORDS = 20_000;
 const HOT_READS = 5;
 const PARTITIONS = [10, 1_000];
-/** PostgreSQL tells its counters a second late, and small rows are merged within a few. */
-const SETTLED_MS = 15_000;
+/** A partition is merged after it has rested for 5 to 10 s, and PostgreSQL tells its counters late. */
+const SETTLED_MS = 12_000;
 const WARMUP_RECORDS = 500;
 
 const scenario = (
@@ -29,7 +29,7 @@ const scenario = (
     ),
 });
 
-/** Two, as three brokers of Kafka on one core may not get through the second. */
+/** Each by itself, as three brokers of Kafka on one core may not get through the last. */
 export const clusterScenarios: readonly Scenario[] = [
   scenario('cluster, one partition', async (server, bench, { name }) => {
     const figures = await onePartition(server, bench);
@@ -37,11 +37,11 @@ export const clusterScenarios: readonly Scenario[] = [
     const value = await takeOver(server);
     return [...figures, { group: 'cluster', row: 'the leader is killed', metric: 'takeOverMs', value }];
   }),
-  scenario('cluster, many partitions', async (server, bench) => {
-    const figures: Figure[] = [];
-    for (const partitions of PARTITIONS) figures.push(...(await manyPartitions(server, bench, partitions)));
-    return figures;
-  }),
+  ...PARTITIONS.map((partitions) =>
+    scenario(`cluster, ${partitions} partitions`, (server, bench) =>
+      manyPartitions(server, bench, partitions),
+    ),
+  ),
 ];
 
 async function onePartition(server: Server, bench: Bench): Promise<Figure[]> {
@@ -89,7 +89,7 @@ async function written(
   const before = await server.stored?.();
   const { result, cpu } = await withCpu(server, async () => {
     const recordsPerSecond = await produce();
-    if (before !== undefined) await delay(SETTLED_MS);
+    await untilMerged(server);
     return recordsPerSecond;
   });
   const figures = throughput('cluster', row, {
@@ -107,6 +107,19 @@ async function written(
     { ...at, metric: 'putsPerGb', value: (after.objectsWritten - before.objectsWritten) / gigabytes },
     { ...at, metric: 'rowsPerGb', value: (after.rows - before.rows) / gigabytes },
   ];
+}
+
+/** Until no more objects are written. */
+async function untilMerged(server: Server): Promise<void> {
+  let before = -1;
+  for (
+    let now = await server.stored?.();
+    now && now.objectsWritten !== before;
+    now = await server.stored?.()
+  ) {
+    before = now.objectsWritten;
+    await delay(SETTLED_MS);
+  }
 }
 
 /** From SIGKILL until the next record is acknowledged, in ms. */

@@ -20,9 +20,17 @@ export const durableScenario: Scenario = {
         const warmup = Math.ceil(WARMUP_RECORDS * bench.scale);
         for (const topic of ['warmup', 'durable']) await bench.java.createTopic(address, topic, 1);
         await load.produce(address, 'warmup', RECORD_BYTES, warmup);
+        const producing = memory(server.pids()).peak / 1e6;
         await load.consume(address, 'warmup', warmup);
         const amount = { recordSize: RECORD_BYTES, records };
-        const figures: Figure[] = [];
+        const figures: Figure[] = [
+          {
+            group: 'durable',
+            row: `${ROW}: before anybody reads`,
+            metric: 'peakMegabytes',
+            value: producing,
+          },
+        ];
         const produced = await withCpu(server, () => load.produce(address, 'durable', RECORD_BYTES, records));
         const produce = { ...amount, recordsPerSecond: produced.result, cpu: produced.cpu };
         figures.push(...throughput('durable', `${ROW}: produce`, produce));

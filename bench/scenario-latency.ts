@@ -1,4 +1,5 @@
 // End-to-end latency at a pace that no system finds hard: 1,000 records a second of 1 KB, one partition, acks=all.
+import { run } from './child.ts';
 import { withDataDir, withServer, type Scenario } from './scenario.ts';
 
 const PACE = { perSecond: 1_000, recordSize: 1_024 };
@@ -9,6 +10,7 @@ const SECONDS = 20;
  */
 const WARMUP_RECORDS = 500_000;
 const WARMUP_SECONDS = 15;
+const SYNC_TIMEOUT_MS = 120_000;
 const ROW = 'librdkafka, 1,000 records/s of 1 KB';
 
 export const latencyScenario: Scenario = {
@@ -22,6 +24,8 @@ export const latencyScenario: Scenario = {
         await bench.java.createTopic(server.address, 'warmup', 1);
         await load.produce(server.address, 'warmup', PACE.recordSize, WARMUP_RECORDS);
         await load.consume(server.address, 'warmup', WARMUP_RECORDS);
+        // Or the kernel writes the warm-up to the disk half a minute later, in the middle of what is measured.
+        await run(['sync'], { timeoutMs: SYNC_TIMEOUT_MS });
         const { endToEnd, acknowledged } = await load.latency(server.address, 'latency', {
           ...PACE,
           warmupSeconds: WARMUP_SECONDS,

@@ -13,6 +13,7 @@ const BROKERS = 3;
 const { values } = parseArgs({ options: { port: { type: 'string' }, dir: { type: 'string' } } });
 const root = resolve(import.meta.dirname, '..');
 const services = await Services.start();
+await services.warmUpPostgres();
 const postgres = `postgres://postgres@127.0.0.1:${services.primaryPort}/postgres`;
 // For whoever wants to know what is stored: system-moldau.ts.
 writeFileSync(join(values.dir!, POSTGRES_FILE), postgres);

@@ -27,6 +27,8 @@ const KEYS = { S3_ACCESS_KEY: 'access', S3_SECRET_KEY: 'secretsecret' } as const
 export const BUCKET = 'moldau';
 const DATABASE = 'postgres';
 const SCHEMA = 'moldau';
+/** Sixteen of them are kept for standbys, the others are used again. */
+const WARM_WAL_FILES = 32;
 
 /** The store takes this port, the next three, and each of them 10,000 further up. */
 const FIRST_STORE_PORT = 10_000;
@@ -130,8 +132,23 @@ export class Services {
   }
 
   /** Rows of a query to whoever is the primary, columns separated by tabs. */
-  async query(sql: string): Promise<string[][]> {
-    const port = this.#promoted ? this.standbyPort : this.primaryPort;
+  query(sql: string): Promise<string[][]> {
+    return this.#queryAt(this.#promoted ? this.standbyPort : this.primaryPort, sql);
+  }
+
+  /**
+   * Gives both servers files of their write-ahead log to use again, as any has that has worked beyond a checkpoint. A new one makes each file of 16 MB in the
+   * middle of a commit, and its standby does the same after it.
+   */
+  async warmUpPostgres(): Promise<void> {
+    const nextFile = `select pg_logical_emit_message(true, 'warm-up', ''), pg_switch_wal()`;
+    for (let file = 0; file < WARM_WAL_FILES; file++) await this.query(nextFile);
+    await this.query('checkpoint');
+    await this.query(`set synchronous_commit = remote_apply; ${nextFile}`);
+    await this.#queryAt(this.standbyPort, 'checkpoint');
+  }
+
+  async #queryAt(port: number, sql: string): Promise<string[][]> {
     const args = [
       '-X',
       '-h',

@@ -1,0 +1,50 @@
+// Loads of about a second each, by librdkafka: a JVM would spend that on its own start.
+import type { LibrdkafkaLoad } from '../load-librdkafka.ts';
+import type { Metric } from '../measurement.ts';
+
+export interface Burst {
+  readonly row: string;
+  readonly topic: string;
+  readonly metric: Metric;
+  run(load: LibrdkafkaLoad, address: string): Promise<number>;
+}
+
+/** Requests as Java's producer sends them by default. */
+const AS_JAVA = ['batch.size=16384', 'max.in.flight=5'];
+/** Bursts that are thrown away. Readers read what these have written. */
+export const WARMUP_BURSTS = 4;
+
+const SHAPES = [
+  { what: '1 KB, batches of 1 MB', bytes: 1_024, records: 100_000, settings: [] },
+  { what: '100 B, batches of 16 KB', bytes: 100, records: 200_000, settings: AS_JAVA },
+  { what: '1 KB, batches of 16 KB', bytes: 1_024, records: 20_000, settings: AS_JAVA },
+  { what: '10 KB, batches of 16 KB', bytes: 10_240, records: 2_000, settings: AS_JAVA },
+];
+const PACE = { perSecond: 1_000, recordSize: 1_024, warmupSeconds: 0, seconds: 1 };
+
+export const BURSTS: readonly Burst[] = [
+  ...SHAPES.flatMap(({ what, bytes, records, settings }, index): Burst[] => {
+    const topic = `shape-${index}`;
+    const metric = 'recordsPerSecond';
+    return [
+      {
+        row: `${what}: produce`,
+        topic,
+        metric,
+        run: (load, address) => load.produce(address, topic, bytes, records, settings),
+      },
+      {
+        row: `${what}: consume`,
+        topic,
+        metric,
+        run: (load, address) => load.consume(address, topic, WARMUP_BURSTS * records),
+      },
+    ];
+  }),
+  {
+    row: '1,000 records/s of 1 KB',
+    topic: 'paced',
+    metric: 'endToEndP50',
+    run: async (load, address) => (await load.latency(address, 'paced', PACE)).endToEnd.p50,
+  },
+];

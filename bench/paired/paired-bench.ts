@@ -1,0 +1,103 @@
+// What a change has done, to a few percent, on a machine whose speed changes by tens of percent from one minute to the next. Both brokers run at the same time, and
+// take short bursts in turn: what slows the machine slows both of a pair.
+//
+//   start both --> each load: warm up, then  now before | before now | now before ...  --> stop; again, since V8 compiles a little differently in each process
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { connect } from '@moldau/client';
+import { librdkafkaLoad, type LibrdkafkaLoad } from '../load-librdkafka.ts';
+import { median, METRICS } from '../measurement.ts';
+import { parseOptions, UsageError } from '../options.ts';
+import { threadSeconds } from '../process-tree.ts';
+import { number } from '../report.ts';
+import { withDataDir, withServer } from '../scenario.ts';
+import { moldau } from '../system-moldau.ts';
+import type { Server } from '../system.ts';
+import { BURSTS, WARMUP_BURSTS, type Burst } from './bursts.ts';
+import { pairedRatio } from './paired-ratio.ts';
+
+export const PAIRED_USAGE = `npm run bench -- paired --before DIR [--rounds 3] [--out DIR]
+  --before DIR   another checkout, in which everything is installed
+  --rounds N     how often both brokers are started; each takes three minutes`;
+
+const root = resolve(import.meta.dirname, '..', '..');
+const PAIRS_A_ROUND = 12;
+
+interface Both<T> {
+  readonly now: T;
+  readonly before: T;
+}
+
+type Measured = Readonly<Record<'value' | 'cpu', number>>;
+
+/** Resolves to the file of its table. @throws UsageError */
+export async function pairedBench(args: readonly string[], dataDir: string): Promise<string> {
+  const { before: checkout, rounds, out = join(root, 'bench', 'results') } = parseOptions(args);
+  if (checkout === undefined) throw new UsageError('--before DIR: with which checkout is this one compared?');
+  const load = await librdkafkaLoad(join(root, 'bench'), join(root, '.cache', 'bench'));
+  const found = new Map(BURSTS.map((burst) => [burst, [] as Both<Measured>[]]));
+  for (let round = 1; round <= rounds; round++) {
+    process.stderr.write(`round ${round}/${rounds}\n`);
+    await withDataDir(dataDir, () =>
+      withServer(moldau(root), join(dataDir, 'now'), (now) =>
+        withServer(moldau(resolve(checkout)), join(dataDir, 'before'), async (before) => {
+          for (const server of [now, before]) await createTopics(server);
+          for (const [burst, pairs] of found)
+            pairs.push(...(await inTurn(burst, load, { now, before }, round)));
+        }),
+      ),
+    );
+  }
+  const name = `${new Date().toISOString().slice(0, 10)}-paired`;
+  const file = join(out, `${name}.md`);
+  mkdirSync(out, { recursive: true });
+  writeFileSync(file, page(name, rounds, found));
+  return file;
+}
+
+async function createTopics({ address }: Server): Promise<void> {
+  await using kafka = connect({ brokers: [address] });
+  for (const topic of new Set(BURSTS.map((burst) => burst.topic)))
+    await kafka.admin.topics.create({ topic, partitions: 1 });
+}
+
+async function inTurn(
+  burst: Burst,
+  load: LibrdkafkaLoad,
+  { now, before }: Both<Server>,
+  round: number,
+): Promise<Both<Measured>[]> {
+  const on = async (server: Server): Promise<Measured> => {
+    const pids = server.pids();
+    const used = threadSeconds(pids);
+    const value = await burst.run(load, server.address);
+    return { value, cpu: threadSeconds(pids) - used };
+  };
+  const pairs: Both<Measured>[] = [];
+  while (pairs.length < WARMUP_BURSTS + PAIRS_A_ROUND) {
+    if ((pairs.length + round) % 2 === 0) pairs.push({ now: await on(now), before: await on(before) });
+    else pairs.push({ before: await on(before), now: await on(now) });
+  }
+  return pairs.slice(WARMUP_BURSTS);
+}
+
+function page(name: string, rounds: number, found: ReadonlyMap<Burst, readonly Both<Measured>[]>): string {
+  const lines = Array.from(found, ([{ row, metric }, pairs]) => {
+    const { title, unit, digits } = METRICS[metric];
+    const value = (side: keyof Both<unknown>) =>
+      number(median(pairs.map((pair) => pair[side].value)), digits);
+    const ratio = (of: keyof Measured) => {
+      const all = pairedRatio(pairs.map(({ now, before }) => now[of] / before[of]));
+      return `${number(all.median, 2)} (${number(all.least, 2)} to ${number(all.most, 2)})`;
+    };
+    return `| ${row} | ${title}, ${unit} | ${value('now')} | ${value('before')} | ${ratio('value')} | ${ratio('cpu')} |`;
+  });
+  return `# ${name}
+
+${rounds * PAIRS_A_ROUND} pairs of bursts for each line, in ${rounds} starts of both brokers. Ratios are medians of the pairs, with their 95 % interval.
+
+| what | measure | now | before | now / before | server CPU, now / before |
+|---|---|---:|---:|---:|---:|
+${lines.join('\n')}
+`;
+}
