@@ -5,6 +5,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { connect } from '@moldau/client';
+import { run } from '../child.ts';
 import { librdkafkaLoad, type LibrdkafkaLoad } from '../load-librdkafka.ts';
 import { median, METRICS } from '../measurement.ts';
 import { parseOptions, UsageError } from '../options.ts';
@@ -18,9 +19,10 @@ import { pairedRatio } from './paired-ratio.ts';
 
 export const PAIRED_USAGE = `npm run bench -- paired --before DIR [--rounds 3] [--out DIR]
   --before DIR   another checkout, in which everything is installed
-  --rounds N     how often both brokers are started; each takes three minutes`;
+  --rounds N     how often both brokers are started; each takes four minutes`;
 
 const root = resolve(import.meta.dirname, '..', '..');
+const SYNC_TIMEOUT_MS = 120_000;
 const PAIRS_A_ROUND = 12;
 
 interface Both<T> {
@@ -68,6 +70,8 @@ async function inTurn(
   round: number,
 ): Promise<Both<Measured>[]> {
   const on = async (server: Server): Promise<Measured> => {
+    // What the burst before has left is not written in the middle of this one.
+    await run(['sync'], { timeoutMs: SYNC_TIMEOUT_MS });
     const pids = server.pids();
     const used = threadSeconds(pids);
     const value = await burst.run(load, server.address);

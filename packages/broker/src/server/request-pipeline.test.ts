@@ -6,8 +6,10 @@ import { RequestPipeline, type Answered } from './request-pipeline.ts';
 function transcript(pause: () => Promise<void> | undefined = () => undefined) {
   const lines: string[] = [];
   const answers = new Map<string, (answered: Answered | undefined) => void>();
+  const soon: (() => void)[] = [];
   const pipeline = new RequestPipeline({
     pause,
+    soon: (callback) => soon.push(callback),
     start({ frame }, answer) {
       const name = frame.toString('latin1', 2);
       lines.push(`start ${name}`);
@@ -26,7 +28,10 @@ function transcript(pause: () => Promise<void> | undefined = () => undefined) {
     answer: (name: string, text: string | undefined = name) =>
       answers.get(name)?.({ chunks: [Buffer.from(text)], sent: () => lines.push(`sent ${text}`) }),
     silent: (name: string) => answers.get(name)?.(undefined),
-    take: () => lines.splice(0),
+    take: () => {
+      for (const callback of soon.splice(0)) callback();
+      return lines.splice(0);
+    },
   };
 }
 
@@ -38,7 +43,16 @@ test('produce requests overlap; answers leave in the order of the requests', () 
   t.answer('p2');
   assert.deepEqual(t.take(), []);
   t.answer('p1');
-  assert.deepEqual(t.take(), ['send p1', 'free 4', 'send p2', 'free 4']);
+  assert.deepEqual(t.take(), ['send p1p2', 'free 4', 'free 4']);
+});
+
+test('answers of one commit leave in one write, without waiting for the next commit', () => {
+  const t = transcript();
+  for (const name of ['p1', 'p2', 'p3']) t.receive(name);
+  t.take();
+  t.answer('p1');
+  t.answer('p2');
+  assert.deepEqual(t.take(), ['send p1p2', 'free 4', 'free 4']);
 });
 
 test('any other request waits for all before it, and holds up all behind it', () => {
@@ -57,7 +71,7 @@ test('a request without an answer keeps its place and sends nothing', () => {
   t.receive('p2');
   t.answer('p2');
   t.silent('p1');
-  assert.deepEqual(t.take(), ['start p1', 'start p2', 'free 4', 'send p2', 'free 4']);
+  assert.deepEqual(t.take(), ['start p1', 'start p2', 'send p2', 'free 4', 'free 4']);
 });
 
 test('an answer given twice counts once', () => {

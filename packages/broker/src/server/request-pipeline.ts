@@ -3,7 +3,7 @@
 //
 //   waiting:  [ produce 4 ][ metadata 5 ]          a request starts when all before it are answered ...
 //   running:  [ produce 2 ][ produce 3 ]           ... but produce requests overlap: appended in order, committed together
-//   answers:  leave strictly from the front
+//   answers:  leave strictly from the front        those of one commit together: a write costs more than the rest of a small request
 //
 // A client may send a thousand small requests at once. Produce requests apart, only the first of them starts at once; the others take turns with those of
 // other connections, so that nobody who asks one thing waits for them.
@@ -43,6 +43,8 @@ export interface PipelineEffects {
   /** Starts the request; `answer` is to be called exactly once, with undefined when the client expects none. */
   start(received: Received, answer: (answered: Answered | undefined) => void): void;
   send(answered: Answered): void;
+  /** Calls back after what is being done now, before any I/O. */
+  soon(callback: () => void): void;
   /** A request has left: its frame's bytes are free again. */
   finished(frameBytes: number): void;
 }
@@ -56,6 +58,7 @@ export class RequestPipeline {
   #atOnce = true;
   #closed = false;
   #pumping = false;
+  #gathering = false;
 
   constructor(effects: PipelineEffects) {
     this.#effects = effects;
@@ -132,12 +135,24 @@ export class RequestPipeline {
     if (slot.done) return;
     slot.done = true;
     slot.answer = answered;
-    while (this.#running[0]?.done === true) {
-      const first = this.#running.shift() as Slot;
-      if (first.answer !== undefined && !this.#closed) this.#effects.send(first.answer);
-      else first.answer?.sent?.();
-      this.#finish(first.received);
+    if (this.#running.at(-1)!.done) this.#sendWhatIsDone();
+    else if (!this.#gathering) {
+      this.#gathering = true;
+      this.#effects.soon(() => {
+        this.#gathering = false;
+        this.#sendWhatIsDone();
+      });
     }
+  }
+
+  #sendWhatIsDone(): void {
+    const open = this.#running.findIndex(({ done }) => !done);
+    const slots = this.#running.splice(0, open === -1 ? this.#running.length : open);
+    const answers: Answered[] = [];
+    for (const { answer } of slots) if (answer !== undefined) answers.push(answer);
+    if (this.#closed) joined(answers).sent?.();
+    else if (answers.length > 0) this.#effects.send(joined(answers));
+    for (const { received } of slots) this.#finish(received);
     this.#pump();
   }
 
@@ -145,6 +160,16 @@ export class RequestPipeline {
     received.memory?.release();
     this.#effects.finished(received.frame.length);
   }
+}
+
+function joined(answers: readonly Answered[]): Answered {
+  if (answers.length === 1) return answers[0]!;
+  return {
+    chunks: answers.flatMap(({ chunks }) => chunks),
+    sent: () => {
+      for (const { sent } of answers) sent?.();
+    },
+  };
 }
 
 /** Whether the frame is a produce request. */
