@@ -144,3 +144,22 @@ describe('a read that meets damage in an older segment takes its partition out o
     });
   }
 });
+
+it('what was in a segment and not synced when its partition went out of service survives a power cut', async () => {
+  const world = await LogWorld.start({ tailMaxBytes: 0, flushBytes: 0 });
+  appendMany(await world.open(0, { ...TEST_CONFIG, segmentBytes: 1000 }), 18);
+  await world.settle(50);
+  await world.reopen();
+  await world.overwrite(SEGMENT, 300, Buffer.from([0xee]));
+  const log = await world.open();
+  for (let commit = 0; commit < 10; commit++) {
+    appendMany(log, 5);
+    await world.settle(20);
+  }
+  await assert.rejects(readAll(world, log), { code: 'DAMAGED' });
+  await world.run(world.store.close());
+  world.disk.powerCut();
+  world.disk = world.disk.restart();
+  const newest = await world.content('topic-0/00000000000000000015.log');
+  assert(Buffer.concat(range(15, 68).map((offset) => batchAt(offset).bytes)).equals(newest));
+});

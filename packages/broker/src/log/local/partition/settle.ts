@@ -5,7 +5,7 @@
 // Must stay true: to be called as a piece of file work; what `state.checkpoint` says is durable; what is committed meanwhile stays uncovered (`dirtyFrom`).
 import { writeHint } from '@moldau/runtime/small-files.ts';
 
-import { unlessDamaged } from './damage.ts';
+import { isDamage, unlessDamaged } from './damage.ts';
 import type { LogState } from './log-state.ts';
 import { EPOCHS_FILE } from './partition-files.ts';
 import type { PartitionWriter } from './partition-writer.ts';
@@ -21,6 +21,7 @@ export async function settle(log: LogState, writer: PartitionWriter): Promise<vo
   log.dirtyAfter = 0;
   await unlessDamaged(log, () => settleSegments(log, writer));
   if (log.damage !== undefined) {
+    if (writer.folderMade) await syncWhatIsLeft(log);
     const damage = (log.damage.cause as Error).message;
     log.checkpoint = { ...log.checkpoint, endOffset: log.writtenEndOffset, damage };
   }
@@ -38,6 +39,15 @@ async function settleSegments(log: LogState, writer: PartitionWriter): Promise<v
   const state = writtenCheckpoint(log);
   if (writer.folderMade) await sync(log);
   log.checkpoint = { ...state, aborted: log.aborted.mark, snapshot: log.snapshots.newest };
+}
+
+/** What was written to its segments before it went out of service is in no `.kept` file, and will not be in the write-ahead log any more. */
+async function syncWhatIsLeft({ segments, folder, context }: LogState): Promise<void> {
+  const unlessGone = (error: unknown): void => {
+    if (!isDamage(error)) throw error;
+  };
+  for (const segment of segments.known) if (segment.dirty) await segment.sync().catch(unlessGone);
+  await context.disk.syncDirectory(folder).catch(unlessGone);
 }
 
 /** Makes durable what has been written, snapshots and epochs too. */
