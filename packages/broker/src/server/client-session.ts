@@ -109,7 +109,7 @@ export class ClientSession implements ConnectionHandler, Peer {
         this.lastActiveMs = options.clock.monotonic();
         this.#answers.send(answered);
       },
-      soon: (callback) => void Promise.resolve().then(callback),
+      soon: (callback) => queueMicrotask(callback),
       finished: (bytes) => {
         this.#requests.finished(bytes);
         this.regulate();

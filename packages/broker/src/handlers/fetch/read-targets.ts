@@ -87,7 +87,7 @@ export async function readTargets(
       continue;
     }
     const { partition, read } = checked;
-    const upToOffset = limits.readCommitted ? partition.lastStableOffset : partition.highWatermark;
+    const upToOffset = readableEnd(partition, limits);
     const room = Math.min(target.maxBytes, limits.maxBytes - byteLength);
     if (target.fetchOffset >= upToOffset || (room <= 0 && byteLength > 0) || misfits === MAX_MISFITS) {
       full ||= target.fetchOffset < upToOffset && limits.maxBytes <= byteLength;
@@ -95,9 +95,7 @@ export async function readTargets(
       continue;
     }
     if (partition.log.expectRead?.(target.fetchOffset) === true) {
-      upcoming ??= new UpcomingReads(targets, (next) =>
-        checkTarget(services, next, limits).partition?.log.expectRead?.(next.fetchOffset),
-      );
+      upcoming ??= new UpcomingReads(targets, (next) => announce(services, next, limits));
       upcoming.reading(done, (limits.maxBytes - byteLength - room) / Math.max(1, room));
     }
     const readLimits = { maxBytes: room, atLeastOneBatch: byteLength === 0, upToOffset };
@@ -116,6 +114,15 @@ export async function readTargets(
     full ||= room < target.maxBytes && (outcome.slice.byteLength === 0 || endOf(outcome.slice) < upToOffset);
   }
   return { reads, byteLength, urgent, full };
+}
+
+const readableEnd = (partition: Partition, { readCommitted }: FetchLimits): number =>
+  readCommitted ? partition.lastStableOffset : partition.highWatermark;
+
+function announce(services: Services, target: FetchTarget, limits: FetchLimits): void {
+  const { partition } = checkTarget(services, target, limits);
+  if (partition !== undefined && target.maxBytes > 0 && target.fetchOffset < readableEnd(partition, limits))
+    partition.log.expectRead?.(target.fetchOffset);
 }
 
 /** Of a partition that has records for the reader: none of them came, for want of room. */

@@ -10,6 +10,8 @@
 // A statement whose answer was lost may still be under way, in a buffer of the network or in the server. The claim that asks what became of it ends that: the
 // server carries out no commit with an older claim, and answers only once it holds the partition's row. So what it says of the partition's end is final.
 //
+// While the store stalls, what waits in an upload and fits into a statement goes there after all.
+//
 // One statement is in flight at a time. A second one could not be carried out before the first has ended anyway: both need the same rows, on one connection.
 //
 // Must stay true:
@@ -103,8 +105,9 @@ export class GroupCommit {
     try {
       const mostOfOne = this.#inlineLimit();
       const inline = this.#takeInline(mostOfOne);
-      this.#upload(mostOfOne);
+      this.#lookAgain(this.#upload(mostOfOne));
       const finished = this.#parts.uploads.takeFinished();
+      if (this.#pace.stalledInMs === 0) inline.push(...this.#takeStuck(mostOfOne));
       if (inline.length > 0 || finished.length > 0) {
         await this.#commit(inline, finished);
         this.count += 1;
@@ -159,20 +162,31 @@ export class GroupCommit {
     return isCrowded ? Math.min(inlinePartitionMaxBytes, CROWDED_INLINE_BYTES) : inlinePartitionMaxBytes;
   }
 
-  /** Begins an object with what is too much for the statement, unless more is coming. */
-  #upload(mostOfOne: number): void {
-    const { clock, settings, uploads } = this.#parts;
+  /** Begins an object with what is too much for the statement, unless more is coming. Returns how long that is waited for, in ms. */
+  #upload(mostOfOne: number): number {
+    const { settings, uploads } = this.#parts;
     // A little behind an upload has its turn in a statement as soon as that is done.
     const bulk = this.#waiting.filter((member) => member.uploads === 0 || member.untakenBytes > mostOfOne);
-    if (bulk.length === 0) return;
-    const bytes = bulk.reduce((sum, member) => sum + member.untakenBytes, 0);
-    const isFull = uploads.count >= settings.maxUploads;
-    const waitMs = isFull ? this.#pace.stalledInMs : this.#pace.waitFor(bytes);
-    this.#uploadTimer?.cancel();
-    if (waitMs > 0) this.#uploadTimer = clock.setTimer(waitMs, () => this.schedule());
-    if (waitMs > 0 || isFull) return;
+    if (bulk.length === 0 || uploads.count >= settings.maxUploads) return Infinity;
+    const waitMs = this.#pace.waitFor(bulk.reduce((sum, member) => sum + member.untakenBytes, 0));
+    if (waitMs > 0) return waitMs;
     this.#pace.begun();
     uploads.begin(takeSections(bulk, settings.objectMaxBytes));
+    return Infinity;
+  }
+
+  /** After so many ms, or when the store stalls; while it does, whenever statements may have room again. */
+  #lookAgain(waitMs: number): void {
+    const { clock, settings } = this.#parts;
+    const ms = Math.min(waitMs, Math.max(this.#pace.stalledInMs, settings.uploadWaitMs));
+    this.#uploadTimer?.cancel();
+    this.#uploadTimer = ms === Infinity ? undefined : clock.setTimer(ms, () => this.schedule());
+  }
+
+  #takeStuck(mostOfOne: number): Section[] {
+    const sections = this.#parts.uploads.takeStuck(this.#budget.room, mostOfOne);
+    for (const { length } of sections) this.#budget.spend(length);
+    return sections;
   }
 
   /** Goes on until each section counts, belongs to a partition that is led elsewhere, or has to be uploaded again. */

@@ -2,8 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
 
-import { KB, appendMany, basesOf, range } from '../log-fixture.ts';
+import { KB, appendMany, basesOf, batchAt, range, readAll } from '../log-fixture.ts';
 import type { PartitionLog } from '../partition-log.ts';
+import { ReusedMemory } from '../reused-memory.ts';
 import { MAX_EXPECTED } from './read-cache.ts';
 import { ClusterWorld } from './shared-log-fixture.ts';
 
@@ -66,14 +67,19 @@ test('of a request that needs an object anyway, PostgreSQL carries only what is 
   assert.equal(world.objects.requests.put, 1);
 });
 
-test('a crowd that waits for a store that is away does not keep others from PostgreSQL for long', async () => {
+test('a crowd that waits for a store that is away goes through PostgreSQL after all, once', async () => {
   const world = new ClusterWorld();
   world.objects.setAvailable(false);
   const logs = await crowd(world);
   await world.settle(100);
   for (const log of logs) appendMany(log, 1, { size: 20 * KB });
-  await world.settle(2500);
-  assert.equal(logs.at(-1)!.durableEndOffset, 2);
+  await world.settle(3000);
+  assert(logs.every(({ durableEndOffset }) => durableEndOffset === 2));
+  world.objects.setAvailable(true);
+  await world.settle(20_000);
+  appendMany(logs[0]!, 1);
+  await world.settle();
+  assert.deepEqual(await readAll(world, await world.start().lead(0, 1)), [0, 1, 2]);
 });
 
 test('reads that are announced go to the store side by side, so many at most, and once', async () => {
@@ -85,4 +91,22 @@ test('reads that are announced go to the store side by side, so many at most, an
   await world.settle(500);
   assert.equal(world.objects.requests.get, MAX_EXPECTED);
   assert.equal(logs.filter((log) => !(log.read(0, LIMITS) instanceof Promise)).length, MAX_EXPECTED);
+});
+
+test('memory of a batch that has passed its upload is not used again while that is tried', async () => {
+  const world = new ClusterWorld({ tailMaxBytes: 0 });
+  const writer = world.start();
+  const logs = [await writer.lead(0), await writer.lead(1)];
+  world.objects.setAvailable(false);
+  const pool = new ReusedMemory(Infinity);
+  for (const log of logs) {
+    const memory = pool.take(320 * KB)!;
+    log.append([{ ...batchAt(0, { size: 320 * KB }), memory }]);
+    memory.release();
+  }
+  await world.settle(3000);
+  assert.deepEqual([logs[1]!.durableEndOffset, pool.idleBytes], [1, 0]);
+  world.objects.setAvailable(true);
+  await world.settle(20_000);
+  assert.equal(pool.idleBytes, 640 * KB);
 });

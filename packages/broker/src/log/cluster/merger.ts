@@ -36,7 +36,7 @@ export interface MergeMember {
 export interface MergerParts {
   readonly clock: Clock;
   /** What commits have left in the journal becomes rows first. */
-  readonly settler: { unhurried(): Promise<void> };
+  readonly settler: { unhurried(): Promise<void>; stop(): void };
   readonly upkeep: Upkeep;
   readonly objects: ObjectStore;
   readonly ids: ObjectIds;
@@ -79,6 +79,7 @@ export class Merger {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
+    this.#parts.settler.stop();
     await this.#running;
   }
 

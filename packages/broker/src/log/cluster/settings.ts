@@ -2,7 +2,7 @@
 import type { TailLimits } from '../tail-memory.ts';
 
 export interface SharedLogSettings extends TailLimits {
-  /** A commit carries at most so many bytes of batches into PostgreSQL; what is more goes to an object first. */
+  /** A commit carries at most so many bytes of batches into PostgreSQL (twice as many while the store stalls); what is more goes to an object first. */
   readonly inlineMaxBytes: number;
   /** ... and no more than this of one partition. */
   readonly inlinePartitionMaxBytes: number;

@@ -1,6 +1,6 @@
 // Much that was committed in small pieces leaves PostgreSQL when it is settled, and nothing depends on the store for that.
 import assert from 'node:assert/strict';
-import { it } from 'node:test';
+import { it, mock } from 'node:test';
 
 import { KB, TOPIC_ID, appendMany, range, readAll } from '../log-fixture.ts';
 import type { PartitionLog } from '../partition-log.ts';
@@ -19,9 +19,14 @@ await onBothKinds('settler', (begin) => {
     const world = await begin();
     const id = newObjectId(random);
     const upload = Promise.withResolvers<string>();
+    const begun = Promise.withResolvers<void>();
+    const beginUpload = mock.fn(() => {
+      begun.resolve();
+      return upload.promise;
+    });
     const sequencer = new TurnSequencer(world.tables, newObjectId(random), {
       settings: { settleBytes: Infinity, settledObjectBytes: KB, mergedInlineMaxBytes: 10 },
-      upload: () => upload.promise,
+      upload: beginUpload,
     });
     for (const partition of [1, 2]) await world.lead(partition, 0);
     const [long, short] = await sequencer.open(
@@ -32,13 +37,14 @@ await onBothKinds('settler', (begin) => {
     await sequencer.commit(group({ to: long, from: 0, texts: [LONG] }, { to: short, from: 0, texts: ['a'] }));
     await sequencer.commit(group({ to: long, from: LONG.length, texts: [LONG] }));
     const settled = sequencer.settler.unhurried();
+    await begun.promise;
     const finish = (): Promise<void> => {
       upload.resolve(id);
       return settled;
     };
     const places = async ({ number } = long) =>
       (await sequencer.rows(number, 0, LIMITS)).map(({ object, bytes }) => object ?? bytes?.length);
-    return { world, sequencer, id, long, short, finish, places };
+    return { world, sequencer, id, long, short, finish, places, uploads: beginUpload.mock };
   }
 
   it('names an object for long runs, keeps short ones, and forgets nothing that came meanwhile', async () => {
@@ -61,6 +67,23 @@ await onBothKinds('settler', (begin) => {
     assert.deepEqual(await places(), [LONG.length, LONG.length]);
     await finish();
     assert.equal(await world.upkeep.doom(AT_ONCE), 1);
+  });
+
+  it('does without an upload after one that came too late', async () => {
+    const { sequencer, long, finish, places, uploads } = await uploading();
+    await places();
+    await finish();
+    await sequencer.commit(group({ to: long, from: 2 * LONG.length, texts: [LONG] }));
+    await sequencer.settler.unhurried();
+    assert.equal(uploads.callCount(), 1);
+  });
+
+  it('does not wait for the upload when it stops: the journal has everything', async () => {
+    const { world, sequencer } = await uploading();
+    const settled = sequencer.settler.unhurried();
+    sequencer.settler.stop();
+    await settled;
+    assert.equal((await world.tables.journalEnds()).length, 1);
   });
 
   it('names no object that the sweeper has given up', async () => {

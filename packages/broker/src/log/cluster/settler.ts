@@ -23,6 +23,8 @@ const BYTES_OF_ROW = 100;
 const BYTES_OF_OBJECT_ROW = 1000;
 /** Times `settleBytes`: what is being settled, and twice as much behind it. */
 const FULL_AT = 3;
+/** After an upload that came too late, so many settlements do without: the store is slow, or rows are needed all the time. */
+const RESTS_AFTER_LATE = 8;
 
 export interface SettlerOptions {
   readonly settings: Pick<SharedLogSettings, 'settleBytes' | 'settledObjectBytes' | 'mergedInlineMaxBytes'>;
@@ -40,6 +42,9 @@ export class Settler {
   readonly #from = new Map<number, number>();
   #bytes = 0;
   #unhurried: Promise<void> | undefined;
+  #rests = 0;
+  #stopped = false;
+  #giveUpUpload: (() => void) | undefined;
   /** Where the journal ended at the last `leftOver`. */
   #seenEnds: readonly JournalPlace[] = [];
   /** What this process has committed cannot be right: it must not go on. */
@@ -104,22 +109,40 @@ export class Settler {
     }
   }
 
+  /** No upload is waited for any more. The journal keeps all for the next owner. */
+  stop(): void {
+    this.#stopped = true;
+    this.#giveUpUpload?.();
+  }
+
   async #byObject(): Promise<void> {
+    if (this.#rests > 0) {
+      this.#rests -= 1;
+      return this.own();
+    }
     const { settings, upload } = this.#options;
-    const entries = [...this.#entries];
+    const entries = await this.#statements.run(async () => [...this.#entries]);
+    if (this.#stopped) return;
     const runs = runsOf(entries, Infinity);
     const bulk = bulkOf(runs, settings.mergedInlineMaxBytes);
     const bytes = bulk.reduce((sum, { length }) => sum + length, 0);
     if (upload === undefined || bytes < settings.settledObjectBytes) return this.own();
-    let id: string;
+    let id: string | undefined;
     try {
-      id = await upload(bulk.flatMap(({ pieces }) => pieces));
+      id = await new Promise<string | undefined>((resolve, reject) => {
+        this.#giveUpUpload = () => resolve(undefined);
+        upload(bulk.flatMap(({ pieces }) => pieces)).then(resolve, reject);
+      });
     } catch (error) {
       if (!(error instanceof ObjectStoreError)) throw error;
       return this.own();
+    } finally {
+      this.#giveUpUpload = undefined;
     }
+    if (id === undefined) return;
     return this.#statements.run(async () => {
       if (this.#entries[0] === entries[0]) await this.#settleOwn(settlementOf(entries, runs, { id, bulk }));
+      else this.#rests = RESTS_AFTER_LATE;
     });
   }
 

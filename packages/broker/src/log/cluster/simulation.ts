@@ -126,6 +126,7 @@ class Simulation {
       reservationMs: 2000,
       mergeIntervalMs: 1000,
       mergeMinRows: 4,
+      uploadStalledMs: 300,
       settleBytes: 16 * KB,
       settledObjectBytes: 3 * KB,
       mergedMaxBytes: 64 * KB,

@@ -5,9 +5,11 @@
 //
 // Must stay true:
 //   - objects leave in the order in which they began, so that the batches of a partition are committed in order;
-//   - an object is tried again with the same bytes under the same id, unless the id is old, or a commit found that it does not count any more: then under a new one.
+//   - an object is tried again with the same bytes under the same id, unless the id is old, or a commit found that it does not count any more: then under a new one;
+//   - a section that is committed without its object stays in it, and its memory is held until the object is done with.
 import type { ObjectStore } from '@moldau/runtime';
 
+import type { BatchMemory } from '../batch-memory.ts';
 import { writeObject, type ObjectId, type ObjectIds } from './object-ids.ts';
 import type { Outage } from './outage.ts';
 import type { Section } from './section.ts';
@@ -18,6 +20,8 @@ export interface Upload {
   /** Undefined until it has one. */
   id: ObjectId | undefined;
   finished: boolean;
+  /** Sections that did not wait for it. */
+  readonly passed: Map<Section, readonly BatchMemory[]>;
 }
 
 export interface UploadParts {
@@ -45,7 +49,7 @@ export class Uploads {
   begin(sections: readonly Section[]): void {
     const length = sections.reduce((sum, section) => sum + section.length, 0);
     for (const { member } of sections) member.uploads += 1;
-    const upload: Upload = { sections, length, id: undefined, finished: false };
+    const upload: Upload = { sections, length, id: undefined, finished: false, passed: new Map() };
     this.#uploads.push(upload);
     void this.#write(upload);
   }
@@ -58,7 +62,29 @@ export class Uploads {
 
   /** Their batches count now, or never will. */
   done(uploads: readonly Upload[]): void {
-    for (const { sections } of uploads) for (const { member } of sections) member.uploads -= 1;
+    for (const { sections, passed } of uploads) {
+      for (const section of sections) if (!passed.has(section)) section.member.uploads -= 1;
+      for (const held of passed.values()) for (const memory of held) memory.release();
+    }
+  }
+
+  /** Sections that are next in their partitions, so many bytes in all and of each at most: they are committed without their objects. */
+  takeStuck(maxBytes: number, mostOfOne: number): Section[] {
+    const taken: Section[] = [];
+    let room = maxBytes;
+    for (const { sections, passed } of this.#uploads) {
+      for (const section of sections) {
+        const { member, from, length } = section;
+        if (member.gone || from !== member.tail.durable || length > Math.min(room, mostOfOne)) continue;
+        const held = section.buffers.flatMap((_, i) => member.tail.at(from + i).memory ?? []);
+        for (const memory of held) memory.retain();
+        passed.set(section, held);
+        member.uploads -= 1;
+        room -= length;
+        taken.push(section);
+      }
+    }
+    return taken;
   }
 
   /** What was taken was not committed, since these ids do not count any more: theirs are written anew. */
