@@ -51,11 +51,11 @@ export function partitionFinding(damaged: DamagedPartition, data: string): Findi
     return warning(
       partition,
       `in service again; ${losses}`,
-      `Damaged files, if there were any, are in ${data}/logs/quarantine: ${why}.`,
+      `What was wrong: ${why}. Files that were replaced are in ${data}/logs/quarantine.`,
     );
   return failure(
     partition,
     `${losses}: ${why}`,
-    `Restore its files from a backup, or keep what is whole: moldau doctor --data ${data} --give-up ${partition}`,
+    `Restore its files from a backup if there is one, then keep what is whole: moldau doctor --data ${data} --give-up ${partition}`,
   );
 }

@@ -128,3 +128,11 @@ it('he goes on while the store is away, and the journal stays small', async () =
   assert(world.sequencer.entries.length <= 32);
   assert.deepEqual(await readAll(world, await world.start().lead(0, 1)), range(0, 140));
 });
+
+it('his partition is taken over without the store', async () => {
+  const world = new ClusterWorld({ snapshotBytes: Infinity });
+  await write(world, await world.start().lead(0), 60);
+  assert.equal(world.objects.objects.size, 1);
+  world.objects.setAvailable(false);
+  assert.equal((await world.start().lead(0, 1)).durableEndOffset, 60);
+});

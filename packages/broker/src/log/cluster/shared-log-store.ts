@@ -103,7 +103,8 @@ export class ClusterLogStore implements SharedLogStore {
     const settings = { ...DEFAULT_SHARED_LOG_SETTINGS, ...options.settings };
     const upload = async (body: readonly Uint8Array[]): Promise<string> => {
       const id = await ids.take();
-      await writeObject(objects, ids, id, body);
+      // The next owner then needs nothing of this object: he takes over also while the store is away.
+      await this.#snapshots.saveAfter(() => writeObject(objects, ids, id, body));
       return id.id;
     };
     const sequencer = new TurnSequencer(tables.sequencer, newObjectId(random), { settings, upload });
@@ -181,7 +182,14 @@ export class ClusterLogStore implements SharedLogStore {
         `${id.topic}-${partition} is not led here in epoch ${leaderEpoch} any more.`,
       );
     const log = new SharedPartitionLog(this.#context, id, leaderEpoch, opened, config, observer);
-    const replayed = await replay(this.#stored, log, opened, observer);
+    const replayed = await replay(this.#stored, log, opened, observer).catch((cause: unknown) => {
+      if (!(cause instanceof LogError)) throw cause;
+      throw new LogError(
+        cause.code,
+        `${id.topic}-${partition} (number ${opened.number} in PostgreSQL) cannot be taken over. ${cause.message}`,
+        { cause },
+      );
+    });
     this.#refuseWhenClosed();
     if (replayed > 0) this.#snapshots.appended(log, replayed);
     const key = keyOf(id);

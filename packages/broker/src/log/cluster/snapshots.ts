@@ -76,6 +76,17 @@ export class Snapshots {
     while (await this.#save());
   }
 
+  /**
+   * Takes one of everything that has changed, and saves them when `work` is done, by when their batches count as a rule.
+   * @throws DatabaseError (rejects), what `work` throws
+   */
+  async saveAfter(work: () => Promise<void>): Promise<void> {
+    for (const [member, { bytes }] of this.#changed)
+      if (bytes >= (this.#sizes.get(member) ?? 0)) this.#take(member);
+    await work();
+    while (!this.#stopped && (await this.#save()));
+  }
+
   /** Saves one of the log's end as it is now. @param committed resolves when more may count @throws DatabaseError (rejects) */
   async saveNow(member: SnapshotMember, committed: () => Promise<void>): Promise<void> {
     const taken = this.#snapshotOf(member);

@@ -139,7 +139,8 @@ describe('a read that meets damage in an older segment takes its partition out o
       assert.throws(() => log.append([batchAt(log.endOffset)]), { code: 'DAMAGED' });
       assert.equal(world.errors.length, 1);
       await assertOthersServe(world);
-      await world.reopen();
+      await world.settle(200);
+      await world.kill();
       assert.match((await world.open()).damage!.message, message);
     });
   }

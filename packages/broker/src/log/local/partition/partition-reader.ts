@@ -35,9 +35,11 @@ async function readOrTakeOut(log: LogState, offset: number, limits: ReadLimits):
       return await readSegments(log, offset, limits);
     } catch (error) {
       if (!isDamage(error) || log.closed) throw readError(log, error);
-      // The next checkpoint notes it: a start does not read old segments.
+      const damage = log.takeOut(error);
+      // A start does not read old segments: it has to be noted. A failure to do so has been told to the store.
       log.touch();
-      throw log.takeOut(error);
+      log.context.checkpointed(log.member).catch(() => {});
+      throw damage;
     }
   });
 }
