@@ -227,7 +227,7 @@ export class PostgresSequencer implements SequencerTables {
 
   async settle({ places, heads, rows, inline, object: written }: Settlement): Promise<SettleOutcome> {
     const [answer] = await this.#database.query<{ outcome: SettleOutcome }>(SETTLE, [
-      places.map(({ writer }) => writer),
+      places[0]!.writer,
       places.map(({ turn }) => turn),
       heads.map(({ number }) => number),
       heads.map(({ baseOffset }) => baseOffset),

@@ -118,7 +118,7 @@ const DOOM: Statement = {
         where state = 'intent' and since < now() - $1::float8 * interval '1 millisecond'
           or state = 'used' and since < now() - $2::float8 * interval '1 millisecond'
             and not exists (select from batches where object_id = objects.id)
-            and not exists (select from journal where objects.id = any (journal.objects))
+            and id not in (select unnest(journal.objects) from journal where journal.objects <> '{}')
         order by id
         for update skip locked
       ) and state in ('intent', 'used')

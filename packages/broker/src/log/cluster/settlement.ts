@@ -24,7 +24,7 @@ export interface SettledRow extends CommitRow {
 }
 
 export interface Settlement {
-  /** What it is made of, and replaces. */
+  /** What it is made of, and replaces: commits of one writer, at least one, by their turns. */
   readonly places: readonly JournalPlace[];
   /** By number. */
   readonly heads: readonly SettledHead[];

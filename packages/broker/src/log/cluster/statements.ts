@@ -1,4 +1,7 @@
 // The statements of the PostgreSQL sequencer. Each is prepared once a connection, whatever the number of partitions: arrays carry them.
+//
+// Must stay true: the journal is joined with no list, nor one long list with another. It is empty one moment and has thousands of rows the next: PostgreSQL, which
+// plans for what it saw last, would compare each with each. `(x in (select ...)) is true` is looked up in a hash table whatever it expects.
 import type { Statement } from '../../database/database.ts';
 import { ENDED_TURN } from '../../database/journal-schema.ts';
 
@@ -83,7 +86,7 @@ export const NOTED: Statement = {
   text: `
     select encode(substring(j.bytes from piece.position + 1 for piece.length), 'base64') as bytes
     from unnest($1::uuid[], $2::bigint[], $3::int[], $4::int[]) with ordinality as piece (writer, turn, position, length, number)
-    join journal j using (writer, turn)
+    cross join lateral (select bytes from journal where writer = piece.writer and turn = piece.turn limit 1) as j
     order by piece.number`,
 };
 
@@ -168,18 +171,21 @@ export const JOURNAL: Statement = {
   name: 'log_journal',
   text: `
     with near as (
-      select writer, turn, sum(octet_length(bytes) + 28 * octet_length(entries)) over earlier as before
+      select writer, turn, objects, entries, bytes, sum(octet_length(bytes) + 28 * octet_length(entries)) over earlier as before
       from journal where writer = $1::uuid and turn <= $2::bigint
       window earlier as (order by writer, turn rows between unbounded preceding and 1 preceding)
     )
     select writer, turn, array_to_string(objects, ' ') as objects, entries, encode(bytes, 'base64') as bytes
-    from journal join near using (writer, turn)
+    from near
     where coalesce(before, 0) < $3::bigint
     order by writer, turn`,
 };
 
+const SETTLED =
+  'writer = $1::uuid and turn between ($2::bigint[])[1] and ($2::bigint[])[cardinality($2::bigint[])]';
+
 /**
- * $1 writers and $2 turns of what is settled. Of the partitions: $3 numbers, $4 and $5 where their new rows begin and end, $6 how many offsets and $7 how many
+ * $1 the writer and $2 its turns that are settled, in order. Of the partitions: $3 numbers, $4 and $5 where their new rows begin and end, $6 how many offsets and $7 how many
  * bytes these have. Of the rows: $8 numbers, $9 base and $10 next offsets, $11 timestamps, $12 objects, $13 positions, $14 lengths. $15 the bytes that are in
  * no object. $16 the parts of each row, in hex. $17 the object that was written for them, or none.
  */
@@ -189,27 +195,29 @@ export const SETTLE: Statement = {
     with intents as materialized (
       select id from objects where id = any ($17::uuid[]) and state = 'intent' for update
     ), places as materialized (
-      select j.writer, j.turn from unnest($1::uuid[], $2::bigint[]) as settled (writer, turn) join journal j using (writer, turn)
-      where (select count(*) from intents) = cardinality($17::uuid[])
-      order by j.writer, j.turn
-      for update of j
+      select turn from journal
+      where ${SETTLED} and (select count(*) from intents) = cardinality($17::uuid[])
+      order by turn
+      for update
+    ), found as materialized (
+      select array(select turn from places order by turn) = $2::bigint[] as whole
     ), heads as materialized (
       select * from unnest($3::int[], $4::bigint[], $5::bigint[], $6::bigint[], $7::int[]) as h (id, base_offset, next_offset, offsets, length)
     ), held as materialized (
-      select p.id, p.next_offset = heads.base_offset and heads.next_offset - heads.base_offset = heads.offsets as follows
+      select p.id, heads.next_offset, heads.length, p.next_offset = heads.base_offset and heads.next_offset - heads.base_offset = heads.offsets as follows
       from heads join partitions p using (id)
-      where not p.deleted and (select count(*) from places) = cardinality($1::uuid[])
+      where not p.deleted and (select whole from found)
       order by p.id
       for no key update of p
     ), outcome as materialized (
-      select case when (select count(*) from places) < cardinality($1::uuid[]) then 'changed'
+      select case when not (select whole from found) then 'changed'
                   when exists (select from held where not follows) then 'broken' else 'done' end as outcome
     ), gone as (
-      delete from journal j using places where j.writer = places.writer and j.turn = places.turn and (select outcome from outcome) = 'done'
+      delete from journal where ${SETTLED} and (select outcome from outcome) = 'done'
     ), moved as (
-      update partitions p set next_offset = heads.next_offset, bytes = p.bytes + heads.length
-      from heads join held using (id)
-      where p.id = heads.id and (select outcome from outcome) = 'done'
+      update partitions p set next_offset = held.next_offset, bytes = p.bytes + held.length
+      from held
+      where p.id = held.id and (select outcome from outcome) = 'done'
     ), used as (
       update objects set state = 'used', since = now() where id in (select id from intents) and (select outcome from outcome) = 'done'
     ), stored as (
@@ -218,8 +226,7 @@ export const SETTLE: Statement = {
              case when object_id is null then substring($15::bytea from position + 1 for length) end, decode(parts, 'hex')
       from unnest($8::int[], $9::bigint[], $10::bigint[], $11::bigint[], $12::uuid[], $13::int[], $14::int[], $16::text[])
         as r (id, base_offset, next_offset, max_timestamp, object_id, position, length, parts)
-      join held using (id)
-      where (select outcome from outcome) = 'done'
+      where (id in (select id from held)) is true and (select outcome from outcome) = 'done'
     )
     select outcome from outcome`,
 };

@@ -1,0 +1,41 @@
+// Statements over the journal take time in proportion to it, also when PostgreSQL has last seen it empty.
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
+
+import type { Value } from '../../database/database.ts';
+import { migrate } from '../../database/migrate.ts';
+import { openPostgres } from '../../database/postgres-database.ts';
+import { testDatabase } from '../../testing/test-database.ts';
+import { range } from '../log-fixture.ts';
+import { JOURNAL, NOTED, SETTLE } from './statements.ts';
+
+const WRITER = '00000000-0000-0000-0000-000000000001';
+const COMMITS = 500;
+const FILL = `insert into journal select '${WRITER}', turn, '{}', '', repeat('x', 1000)::bytea from generate_series(1, ${COMMITS}) as turn`;
+
+const real = await testDatabase('statements');
+
+it('no commit is compared with every other one', { skip: real.missing }, async (t) => {
+  const database = await openPostgres({ url: real.url, clock: new NodeClock() });
+  t.after(() => database.close().then(() => real.drop()));
+  await migrate(database);
+  for (const text of [FILL, 'delete from journal', 'vacuum analyze journal', FILL])
+    await database.query({ name: '', text });
+  const turns = range(1, COMMITS + 1);
+  const writers = turns.map(() => WRITER);
+  const noRows = [...range(0, 12).map(() => []), new Uint8Array(0), [], []];
+  const calls = new Map<typeof JOURNAL, Value[]>([
+    [JOURNAL, [WRITER, COMMITS, 1e9]],
+    [NOTED, [writers, turns, turns, turns]],
+    [SETTLE, [WRITER, turns, ...noRows]],
+  ]);
+  for (const [{ name, text }, values] of calls) {
+    const plan = JSON.stringify(await database.query({ name: '', text: `explain analyze ${text}` }, values));
+    const steps = Array.from(
+      plan.matchAll(/rows=([\d.]+) loops=(\d+)/g),
+      ([, rows, loops]) => Number(rows) * Number(loops),
+    );
+    assert.equal(Math.max(...steps), COMMITS, name);
+  }
+});
