@@ -18,6 +18,7 @@ export const consumerGroupHeartbeat = defineApi<
 >({
   request: consumerGroupHeartbeatRequest,
   response: consumerGroupHeartbeatResponse,
+  tooLong: newConsumerGroupHeartbeatResponse,
   guard,
   handle({ access, groups, metadata, turns }, context, request) {
     if (!metadata.image.features.has(GROUP_VERSION))

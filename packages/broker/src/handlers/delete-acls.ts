@@ -18,6 +18,7 @@ import { defineApi } from './services.ts';
 export const deleteAcls = defineApi<DeleteAclsRequest, DeleteAclsResponse>({
   request: deleteAclsRequest,
   response: deleteAclsResponse,
+  pieces: { levels: [{ asked: 'filters', answered: 'filterResults', by: undefined }], size: 5000 },
   async handle(services, context, request) {
     const filters = request.filters.map(filterOf);
     const results = (outcomes: readonly DeletedAcls[]) =>

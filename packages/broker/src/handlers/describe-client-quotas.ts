@@ -16,6 +16,7 @@ import { defineApi } from './services.ts';
 export const describeClientQuotas = defineApi<DescribeClientQuotasRequest, DescribeClientQuotasResponse>({
   request: describeClientQuotasRequest,
   response: describeClientQuotasResponse,
+  tooLong: newDescribeClientQuotasResponse,
   guard,
   handle(services, _context, request) {
     const found = describe(services.metadata.image, request.components, request.strict);

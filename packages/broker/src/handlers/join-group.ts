@@ -2,6 +2,7 @@
 import {
   joinGroupRequest,
   joinGroupResponse,
+  newJoinGroupResponse,
   type JoinGroupRequest,
   type JoinGroupResponse,
 } from '@moldau/protocol/generated/join-group.ts';
@@ -11,6 +12,7 @@ import { defineApi } from './services.ts';
 export const joinGroup = defineApi<JoinGroupRequest, JoinGroupResponse>({
   request: joinGroupRequest,
   response: joinGroupResponse,
+  tooLong: newJoinGroupResponse,
   guard,
   handle(services, context, request) {
     const answer = services.groups.joinGroup(request, context);

@@ -2,6 +2,7 @@
 import {
   listGroupsRequest,
   listGroupsResponse,
+  newListGroupsResponse,
   type ListGroupsRequest,
   type ListGroupsResponse,
 } from '@moldau/protocol/generated/list-groups.ts';
@@ -11,6 +12,7 @@ import { defineApi } from './services.ts';
 export const listGroups = defineApi<ListGroupsRequest, ListGroupsResponse>({
   request: listGroupsRequest,
   response: listGroupsResponse,
+  tooLong: newListGroupsResponse,
   guard,
   handle: (services, context, request) => services.groups.listGroups(request, context),
 });

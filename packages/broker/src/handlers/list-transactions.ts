@@ -2,6 +2,7 @@
 import {
   listTransactionsRequest,
   listTransactionsResponse,
+  newListTransactionsResponse,
   type ListTransactionsRequest,
   type ListTransactionsResponse,
 } from '@moldau/protocol/generated/list-transactions.ts';
@@ -11,6 +12,7 @@ import { defineApi } from './services.ts';
 export const listTransactions = defineApi<ListTransactionsRequest, ListTransactionsResponse>({
   request: listTransactionsRequest,
   response: listTransactionsResponse,
+  tooLong: newListTransactionsResponse,
   guard,
   handle: ({ transactions, turns }, { connection }, request) =>
     transactions.listTransactions(request, () => turns.pause(connection)),

@@ -24,6 +24,8 @@ import { guarded, type Guard } from './access/guard.ts';
 import { answeredInPieces, type Pieces } from './in-pieces.ts';
 import type { FetchSessionCache } from './fetch/fetch-session-cache.ts';
 import type { WaitingFetches } from './fetch/waiting-fetches.ts';
+import type { Outcome } from '../settings/outcome.ts';
+import { lengthRefusal } from './as-a-whole.ts';
 
 export interface Services {
   readonly brokerId: number;
@@ -112,6 +114,8 @@ export interface Api<Request, Response> {
   readonly guard?: Guard<Request, Response>;
   /** How a request about many things is cut into pieces, which the guard and the handler get one after the other. */
   readonly pieces?: Pieces | readonly Pieces[];
+  /** Of one that cannot be cut: its answer when a list of it is too long (as-a-whole.ts). */
+  readonly tooLong?: (refusal: Outcome) => Response;
   /**
    * Answers the request. Undefined (at once or as a promise): the client expects no answer.
    * A Kafka outcome is in the response; a throw is a defect and ends the connection.
@@ -124,11 +128,19 @@ export interface Api<Request, Response> {
 }
 
 /** An Api of whichever types: the dispatcher pairs codec and handler, so the types meet again there. */
-export type AnyApi = Omit<Api<unknown, unknown>, 'guard' | 'pieces'>;
+export type AnyApi = Omit<Api<unknown, unknown>, 'guard' | 'pieces' | 'tooLong'>;
 
 /** Defines an API with its types checked, and forgets them for the table of all APIs. */
 export function defineApi<Request, Response>(api: Api<Request, Response>): AnyApi {
-  const { guard, pieces } = api;
+  const { guard, pieces, tooLong } = api;
   const guardedApi: AnyApi = guard === undefined ? api : guarded(api, guard);
-  return pieces === undefined ? guardedApi : answeredInPieces(guardedApi, [pieces].flat());
+  if (pieces !== undefined) return answeredInPieces(guardedApi, [pieces].flat());
+  if (tooLong === undefined) return guardedApi;
+  return {
+    ...guardedApi,
+    handle(services, context, request) {
+      const refusal = lengthRefusal(request as object);
+      return refusal === undefined ? guardedApi.handle(services, context, request) : tooLong(refusal);
+    },
+  };
 }

@@ -14,6 +14,7 @@ import { defineApi } from './services.ts';
 export const shareGroupHeartbeat = defineApi<ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse>({
   request: shareGroupHeartbeatRequest,
   response: shareGroupHeartbeatResponse,
+  tooLong: newShareGroupHeartbeatResponse,
   guard,
   handle: ({ groups, metadata }, context, request) =>
     metadata.image.features.has(SHARE_VERSION)

@@ -16,6 +16,7 @@ import { makeStreamsTopics } from './streams-internal-topics.ts';
 export const streamsGroupHeartbeat = defineApi<StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse>({
   request: streamsGroupHeartbeatRequest,
   response: streamsGroupHeartbeatResponse,
+  tooLong: newStreamsGroupHeartbeatResponse,
   guard,
   async handle(services, context, request) {
     if (!services.metadata.image.features.has(STREAMS_VERSION))

@@ -2,6 +2,7 @@
 import {
   syncGroupRequest,
   syncGroupResponse,
+  newSyncGroupResponse,
   type SyncGroupRequest,
   type SyncGroupResponse,
 } from '@moldau/protocol/generated/sync-group.ts';
@@ -11,6 +12,7 @@ import { defineApi } from './services.ts';
 export const syncGroup = defineApi<SyncGroupRequest, SyncGroupResponse>({
   request: syncGroupRequest,
   response: syncGroupResponse,
+  tooLong: newSyncGroupResponse,
   guard,
   handle(services, context, request) {
     const answer = services.groups.syncGroup(request, context);

@@ -21,6 +21,7 @@ const FIRST_WITHOUT_RESULTS = 2;
 export const updateFeatures = defineApi<UpdateFeaturesRequest, UpdateFeaturesResponse>({
   request: updateFeaturesRequest,
   response: updateFeaturesResponse,
+  tooLong: newUpdateFeaturesResponse,
   guard,
   async handle(services, { apiVersion }, { featureUpdates, validateOnly }) {
     const updates = featureUpdates.map((update) => ({

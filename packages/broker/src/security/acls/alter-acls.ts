@@ -55,13 +55,13 @@ export function deleteAcls(image: MetadataImage, filters: readonly AclFilter[]):
   // Most filters name a resource: only its rules are looked at.
   const byName =
     filters.length > 1 ? Map.groupBy(image.acls.values(), ({ resourceName }) => resourceName) : undefined;
+  const all = [...image.acls.values()];
   let looks = 0;
   const answer = filters.map((filter): DeletedAcls => {
     const problem = aclFilterProblem(filter);
     if (problem !== undefined) return { ...refusal(ErrorCode.INVALID_REQUEST, problem), deleted: [] };
     const named = filter.patternType === PatternType.MATCH ? null : filter.resourceName;
-    const rules =
-      named === null || byName === undefined ? [...image.acls.values()] : (byName.get(named) ?? []);
+    const rules = named === null || byName === undefined ? all : (byName.get(named) ?? []);
     looks += rules.length;
     if (looks > MAX_LOOKS) return { ...TOO_MANY_FILTERS, deleted: [] };
     const deleted = rules.filter((acl) => matchesFilter(filter, acl));
