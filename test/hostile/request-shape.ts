@@ -69,8 +69,9 @@ export function shapedMessage(
       // An only element has the number of what is around it: n topics with a partition each are about n different ones.
       const number = length === 1 ? index : at;
       if (typeof element !== 'string') return shapeStruct(element, `${path}.`, number);
+      const fitting = element === 'int16' ? number % 2 ** 15 : number;
       return (
-        valueOf(`${path}.`, field, number) ?? (element === 'string' ? `${field.name}-${number}` : number)
+        valueOf(`${path}.`, field, number) ?? (element === 'string' ? `${field.name}-${number}` : fitting)
       );
     });
   };

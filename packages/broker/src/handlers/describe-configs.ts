@@ -19,6 +19,7 @@ import {
 } from '../settings/describe-configs.ts';
 import { refusal } from '../settings/outcome.ts';
 import { describeConfigs as guard } from './access/config-guards.ts';
+import { lengthRefusal } from './as-a-whole.ts';
 import { defineApi, type Services } from './services.ts';
 
 /** Of a setting or synonym, besides its texts. */
@@ -39,7 +40,11 @@ export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigs
       const key = `${resourceType}/${resourceName}`;
       if (results.has(key)) continue;
       const asked = { resourceType, resourceName, names: configurationKeys };
-      const described = room > 0 ? describe(services.metadata.image, asked, context) : NO_ROOM;
+      const refused = room > 0 ? lengthRefusal({ configurationKeys }) : NO_ROOM;
+      const described: DescribedResource =
+        refused === undefined
+          ? describe(services.metadata.image, asked, context)
+          : { ...refused, configs: [] };
       const configs = described.configs.map((config) => resultOf(config, request));
       const { errorCode, errorMessage } = described;
       results.set(
@@ -52,13 +57,10 @@ export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigs
   },
 });
 
-const NO_ROOM: DescribedResource = {
-  ...refusal(
-    ErrorCode.POLICY_VIOLATION,
-    'The answer has reached moldau.max.described.config.bytes: ask for fewer resources at a time, or without documentation.',
-  ),
-  configs: [],
-};
+const NO_ROOM = refusal(
+  ErrorCode.POLICY_VIOLATION,
+  'The answer has reached moldau.max.described.config.bytes: ask for fewer resources at a time, or without documentation.',
+);
 
 /** About how many bytes it is in the answer. */
 function sizeOf({ name, value, synonyms, documentation }: DescribeConfigsResourceResult): number {

@@ -20,9 +20,12 @@ export const describeLogDirs = defineApi<DescribeLogDirsRequest, DescribeLogDirs
   guard,
   async handle(services, { connection }, { topics }) {
     const wanted = topics === null ? undefined : new Map<string, ReadonlySet<number>>();
-    await services.turns.each(connection, topics ?? [], ({ topic, partitions }) =>
-      wanted?.set(topic, new Set(partitions)),
-    );
+    for (const { topic, partitions } of topics ?? []) {
+      const indexes = new Set<number>();
+      wanted?.set(topic, indexes);
+      await services.turns.pause(connection);
+      await services.turns.each(connection, partitions, (index) => indexes.add(index));
+    }
     const space = await spaceOf(services);
     const logDir = services.dataFolder;
     const result =

@@ -39,22 +39,22 @@ export const describeQuorum = defineApi<DescribeQuorumRequest, DescribeQuorumRes
       only.partitions.length === 1 &&
       only.partitions[0]?.partitionIndex === METADATA_PARTITION;
     const topics: DescribeQuorumResponseTopicData[] = [];
-    await services.turns.each(connection, asked, ({ topicName, partitions }) =>
-      topics.push(
-        newDescribeQuorumResponseTopicData({
-          topicName,
-          partitions: partitions.map(({ partitionIndex }) =>
-            metadataOnly
-              ? newDescribeQuorumResponsePartitionData({ ...message, ...quorumOf(services, apiVersion) })
-              : newDescribeQuorumResponsePartitionData({
-                  ...(apiVersion >= FIRST_WITH_NODES ? { errorMessage: NOT_HOSTED } : {}),
-                  partitionIndex,
-                  errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
-                }),
-          ),
-        }),
-      ),
-    );
+    const answerOf = (partitionIndex: number) =>
+      metadataOnly
+        ? newDescribeQuorumResponsePartitionData({ ...message, ...quorumOf(services, apiVersion) })
+        : newDescribeQuorumResponsePartitionData({
+            ...(apiVersion >= FIRST_WITH_NODES ? { errorMessage: NOT_HOSTED } : {}),
+            partitionIndex,
+            errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+          });
+    for (const { topicName, partitions } of asked) {
+      const topic = newDescribeQuorumResponseTopicData({ topicName, partitions: [] });
+      topics.push(topic);
+      await services.turns.pause(connection);
+      await services.turns.each(connection, partitions, ({ partitionIndex }) =>
+        topic.partitions.push(answerOf(partitionIndex)),
+      );
+    }
     return newDescribeQuorumResponse({
       ...message,
       topics,
