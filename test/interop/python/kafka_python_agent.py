@@ -54,6 +54,9 @@ class Member:
             heartbeat_interval_ms=500,
             **BASE,
         )
+        # kafka-python 3.0 may join before it knows the topic, assign itself nothing, and join again. If a poll times out between that
+        # second JoinGroup and its SyncGroup, it never looks at the answer and waits for good. So it learns of the topic first.
+        self.consumer.partitions_for_topic(topic)
 
     def poll(self):
         for records in self.consumer.poll(timeout_ms=100).values():
