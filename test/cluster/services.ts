@@ -31,8 +31,8 @@ const SCHEMA = 'moldau';
 const WARM_WAL_FILES = 32;
 
 /** The store takes this port, the next three, and each of them 10,000 further up. */
-const FIRST_STORE_PORT = 10_000;
-const STORE_PORTS = [0, 1, 2, 3, 10_000, 10_001, 10_002, 10_003] as const;
+const STORE_PORTS = [0, 1, 2, 3] as const;
+const STORE_PORTS_AGAIN = 10_000;
 
 /** Where the scripts lie. @throws MissingTool where there are none, or they cannot work */
 export function serviceScripts(): string {
@@ -249,10 +249,9 @@ async function installStore(scripts: string, folder: string): Promise<void> {
 
 /** The first of the ports that a store takes. */
 export async function freeStorePort(): Promise<number> {
-  for (let tries = 0; tries < 1000; tries++) {
-    const first = FIRST_STORE_PORT + (((process.pid + tries) * 10) % 10_000);
+  for (;;) {
+    const first = (await freePorts(STORE_PORTS.length)) - STORE_PORTS_AGAIN;
     const free = await Promise.all(STORE_PORTS.map((further) => isFree(first + further)));
     if (free.every(Boolean)) return first;
   }
-  throw new Error('no free ports for the S3 store');
 }

@@ -30,7 +30,8 @@ export interface MoldauProcess {
 export async function startMoldau(flags: readonly string[] = [], cluster = false): Promise<MoldauProcess> {
   if (cluster) return await startClusterAsMoldau(flags);
   const data = await mkdtemp(join(tmpdir(), 'moldau-test-'));
-  const listen = `127.0.0.1:${await freePort()}`;
+  const brokers = flags.includes('--brokers') ? Number(flags[flags.indexOf('--brokers') + 1]) : 1;
+  const listen = `127.0.0.1:${await freePorts(brokers)}`;
   const started = performance.now();
   const child = spawn(
     process.execPath,

@@ -105,8 +105,7 @@ export class FaultyCluster {
 }
 
 async function moldau(data: string, count: number, proxies: number): Promise<Process> {
-  let port = await freePorts(count);
-  while (Math.abs(port - proxies) < count) port = await freePorts(count);
+  const port = await freePorts(count);
   const advertised = `advertised.listeners=PLAINTEXT://127.0.0.1:${proxies}`;
   const settings = [...TEST_SETTINGS, 'offsets.topic.num.partitions=6', advertised];
   const flags = [
