@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type * as FreePorts from './free-ports.ts';
 
 test('two suites that begin at the same place are given different ports, though no server listens yet', async () => {
   // A module that is loaded twice has two states, as in two processes.
-  const suite = (name: string) =>
-    import(`./free-ports.ts?${name}`) as Promise<typeof import('./free-ports.ts')>;
+  const suite = (name: string) => import(`./free-ports.ts?${name}`) as Promise<typeof FreePorts>;
   const given: number[] = [];
   for (const { freePorts } of [await suite('one'), await suite('other')])
     for (let times = 0; times < 20; times++) {
