@@ -67,6 +67,8 @@ export class Wait implements PartitionWaiter {
   readonly #timer: Timer;
   readonly #onEnd: () => void;
   #woken = false;
+  /** It was woken while its fetch was reading, perhaps behind the partition that has moved. */
+  #missed = false;
   #ended: WakeReason | undefined;
   #listener: ((reason: WakeReason) => void) | undefined;
 
@@ -88,6 +90,7 @@ export class Wait implements PartitionWaiter {
   /** Resolves at the next reason to look. */
   next(): Promise<WakeReason> {
     if (this.#ended !== undefined) return Promise.resolve(this.#ended);
+    if (this.#missed) this.wake();
     return new Promise((resolve) => {
       this.#listener = resolve;
     });
@@ -107,6 +110,7 @@ export class Wait implements PartitionWaiter {
     this.#woken = false;
     const listener = this.#listener;
     this.#listener = undefined;
+    this.#missed = listener === undefined;
     listener?.(reason);
   }
 }

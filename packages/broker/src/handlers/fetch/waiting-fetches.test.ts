@@ -1,0 +1,19 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import { WaitingFetches } from './waiting-fetches.ts';
+
+test('records that come while a waiting fetch reads its other partitions make it look again, once', async () => {
+  const clock = new SimulatedClock();
+  const wait = new WaitingFetches(clock, { waits: 1, maxPartitions: 1 }).open(new Set(), 500)!;
+  const next = () => {
+    const reason = wait.next();
+    clock.advance(300);
+    return reason;
+  };
+  wait.wake();
+  clock.advance(1);
+  const reasons = [next(), next()];
+  assert.equal(await Promise.race([reasons[0], Promise.resolve('asleep')]), 'records');
+  assert.equal(await reasons[1], 'time');
+});
