@@ -26,6 +26,17 @@ export function uuidEquals(a: Uint8Array, b: Uint8Array): boolean {
 export function uuidToString(uuid: Uint8Array): string {
   if (uuid.length !== UUID_LENGTH)
     throw new RangeError(`a uuid has ${UUID_LENGTH} bytes, not ${uuid.length}`);
+  if (!uuidEquals(uuid, latest.uuid)) {
+    latest.uuid.set(uuid);
+    latest.text = textOf(uuid);
+  }
+  return latest.text;
+}
+
+/** Request after request names the same topic, and a text that was looked up before is found quicker. */
+const latest = { uuid: new Uint8Array(UUID_LENGTH), text: 'A'.repeat(TEXT_LENGTH) };
+
+function textOf(uuid: Uint8Array): string {
   let text = '';
   for (let i = 0; i < 15; i += 3) {
     const bits = (uuid[i]! << 16) | (uuid[i + 1]! << 8) | uuid[i + 2]!;

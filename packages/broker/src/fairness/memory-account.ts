@@ -33,7 +33,8 @@ export class MemoryAccount {
   readonly maxBytes: number;
   readonly #clock: Clock;
   #used = 0;
-  readonly #holds = new Set<Hold>();
+  /** Those that hold something. No Set: one would be made anew every few requests, as they come and go. */
+  readonly #holds: Hold[] = [];
   readonly #asking = new Map<Hold, Asking>();
   #timer: Timer | undefined;
 
@@ -59,14 +60,20 @@ export class MemoryAccount {
   change(hold: Hold, bytes: number): void {
     if (bytes === 0) return;
     if (hold.bytes === 0) {
-      this.#holds.add(hold);
-      hold.begin();
+      hold.begin(this.#holds.push(hold) - 1);
     }
     hold.bytes += bytes;
     this.#used += bytes;
-    if (hold.bytes === 0) this.#holds.delete(hold);
-    if (bytes < 0) this.#grant();
-    else if (this.#used > this.maxBytes) this.#watch();
+    if (hold.bytes === 0) this.#remove(hold);
+    if (bytes < 0 && this.#asking.size > 0) this.#grant();
+    else if (bytes > 0 && this.#used > this.maxBytes) this.#watch();
+  }
+
+  #remove({ place }: Hold): void {
+    const last = this.#holds.pop()!;
+    if (last.place === place) return;
+    last.place = place;
+    this.#holds[place] = last;
   }
 
   /** Only for Hold. */
@@ -130,6 +137,8 @@ export class Hold {
   readonly holder: Holder;
   /** Changed by the account only. */
   bytes = 0;
+  /** Likewise: where the account has it, while it holds something. */
+  place = 0;
   #moved = -1;
   #movedMs = 0;
 
@@ -139,7 +148,8 @@ export class Hold {
   }
 
   /** Only for the account: from nothing to something. */
-  begin(): void {
+  begin(place: number): void {
+    this.place = place;
     this.#moved = -1;
   }
 

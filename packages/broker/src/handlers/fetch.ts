@@ -19,6 +19,7 @@ import {
   releasePass,
   type FetchLimits,
   type FetchPass,
+  type TargetRead,
 } from './fetch/read-targets.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
 
@@ -112,37 +113,47 @@ async function readUntilEnough(
   targets: FetchTargets,
   limits: FetchLimits,
 ): Promise<FetchPass> {
-  const read = async (): Promise<FetchPass> => {
-    const maxBytes = await context.answerRoom(Math.max(1, limits.maxBytes));
-    return readTargets(services, targets, { ...limits, maxBytes });
+  const read = (): Promise<FetchPass> => {
+    const room = context.answerRoom(Math.max(1, limits.maxBytes));
+    const within = (maxBytes: number) => readTargets(services, targets, { ...limits, maxBytes });
+    return typeof room === 'number' ? within(room) : room.then(within);
   };
   const isEnough = (pass: FetchPass): boolean =>
     pass.urgent ||
     pass.full ||
     pass.reads.length === 0 ||
     pass.byteLength >= Math.min(minBytes, limits.maxBytes);
+  const { image } = services.metadata;
   let pass = await read();
   if (maxWaitMs <= 0 || isEnough(pass)) return pass;
   const wait = services.waitingFetches.open(partitionsOf(pass), maxWaitMs);
   if (wait === undefined) return pass;
   const forget = context.onClosed(() => wait.end('closed'));
+  // Records may have come between the pass and the wait, or other leaders.
+  if (services.metadata.image !== image || pass.reads.some(isOutdated)) wait.wake();
   try {
-    let over = false;
     for (;;) {
-      // Before the first sleep too: records may have come between the pass and the wait.
-      releasePass(pass);
-      pass = await read();
-      if (over || isEnough(pass)) return pass;
       // What there is stays where it is meanwhile: ten thousand may wait.
       releasePass(pass);
       pass = NOTHING_READ;
-      await context.answerRoom(0);
-      over = (await wait.next()) !== 'records';
+      void context.answerRoom(0);
+      const isOver = (await wait.next()) !== 'records';
+      pass = await read();
+      if (isOver || isEnough(pass)) return pass;
     }
   } finally {
     forget();
     wait.end('closed');
   }
+}
+
+function isOutdated({ led: { partition }, highWatermark, lastStableOffset }: TargetRead): boolean {
+  if (partition === undefined) return false;
+  return (
+    partition.closed ||
+    partition.highWatermark !== highWatermark ||
+    partition.lastStableOffset !== lastStableOffset
+  );
 }
 
 function partitionsOf(pass: FetchPass): Set<Partition> {

@@ -106,7 +106,7 @@ export async function readTargets(
       readLimits,
       limits.readCommitted,
     );
-    reads.push({ ...read, ...outcome });
+    reads.push({ ...read, error: outcome.error, slice: outcome.slice, aborted: outcome.aborted });
     urgent ||= outcome.error !== ErrorCode.NONE;
     byteLength += outcome.slice.byteLength;
     if (byteLength > 0 && room < target.maxBytes && isMisfit(outcome)) misfits += 1;
