@@ -41,8 +41,12 @@ beforeEach(async () => {
   clock = new SimulatedClock();
   calls = [];
   failures = [];
-  listeners = [];
   image = emptyImage();
+  await start();
+});
+
+function start(): Promise<void> {
+  listeners = [];
   const { settings } = brokerSettingsFrom('', []);
   partitions = new Partitions({
     metadata: {
@@ -59,8 +63,8 @@ beforeEach(async () => {
     producerMemory: new ProducerMemory(clock, 1 << 20),
     logger: recordingLogger([]),
   });
-  await partitions.start();
-});
+  return partitions.start();
+}
 
 async function change(changes: readonly MetadataChange[]): Promise<void> {
   const previous = image;
@@ -123,6 +127,25 @@ test('what could not be opened is tried again', async () => {
   clock.advance(1000);
   await partitions.settled();
   assert.notEqual(partitions.get(ID, 0), undefined);
+});
+
+for (const code of ['IO', 'CORRUPT'] as const) {
+  test(`a partition that cannot be read (${code}) does not keep a process from starting with the others`, async () => {
+    image = applyChanges(image, [created(HERE, HERE)]);
+    failures = [new LogError(code, 'an object is lost')];
+    await start();
+    assert.equal(partitions.get(ID, 0), undefined);
+    assert.notEqual(partitions.get(ID, 1), undefined);
+    clock.advance(1000);
+    await partitions.settled();
+    assert.notEqual(partitions.get(ID, 0), undefined);
+  });
+}
+
+test('logs that have failed as a whole end the start', async () => {
+  image = applyChanges(image, [created(HERE)]);
+  failures = [new LogError('FAILED', 'PostgreSQL went backwards')];
+  await assert.rejects(start(), { code: 'FAILED' });
 });
 
 test('what is fenced already is left to the image that is still to come', async () => {

@@ -76,15 +76,23 @@ export class Partitions {
       });
   }
 
-  /** Opens every partition of the image, removes what is stored and no longer in it, and follows the image from now on. */
+  /**
+   * Opens every partition of the image, removes what is stored and no longer in it, and follows the image from now on. In a cluster one that cannot be read is
+   * tried again, as after a take-over: all the others must not wait for it.
+   */
   async start(): Promise<void> {
-    const { metadata, logs } = this.#options;
+    const { metadata, logs, shared } = this.#options;
     const image = metadata.image;
     for (const id of await logs.stored()) {
       if (image.topicNamesById.get(id.topicId) !== id.topic) await logs.remove(id);
     }
     this.#unsubscribe = metadata.subscribe((next, previous, topics) => this.#follow(next, previous, topics));
-    await Promise.all([...image.topics.keys()].map((name) => this.#after(name, () => this.#bring(name))));
+    const bring = (name: string): Promise<void> =>
+      this.#after(name, () => this.#bring(name)).catch((error: unknown) => {
+        if (shared === undefined || !isUnreadable(error)) throw error;
+        this.#failed(name, error);
+      });
+    await Promise.all([...image.topics.keys()].map(bring));
     this.#scheduleExpiry();
   }
 
@@ -159,16 +167,18 @@ export class Partitions {
   }
 
   #queue(name: string): void {
-    this.#after(name, () => this.#bring(name)).catch((error: unknown) => {
-      const { logger, clock } = this.#options;
-      logger.error({ topic: name, err: error }, 'a change of topics could not be carried out in the logs');
-      if (this.#options.shared === undefined || this.#retries.has(name)) return;
-      const again = (): void => {
-        this.#retries.delete(name);
-        this.#queue(name);
-      };
-      this.#retries.set(name, clock.setTimer(RETRY_MS, again));
-    });
+    this.#after(name, () => this.#bring(name)).catch((error: unknown) => this.#failed(name, error));
+  }
+
+  #failed(name: string, error: unknown): void {
+    const { logger, clock, shared } = this.#options;
+    logger.error({ topic: name, err: error }, 'a change of topics could not be carried out in the logs');
+    if (shared === undefined || this.#retries.has(name)) return;
+    const again = (): void => {
+      this.#retries.delete(name);
+      this.#queue(name);
+    };
+    this.#retries.set(name, clock.setTimer(RETRY_MS, again));
   }
 
   /** Does the work once what was queued for the topic before is done, or has failed. */
@@ -261,6 +271,9 @@ export class Partitions {
     });
   }
 }
+
+const isUnreadable = (error: unknown): boolean =>
+  error instanceof LogError && (error.code === 'IO' || error.code === 'CORRUPT');
 
 /** Gives back what is kept of the partition's producers. */
 function forget({ producers, verifications }: Partition): void {
