@@ -90,6 +90,7 @@ async function open(place: ClusterPlace, options: StorageOptions): Promise<Stora
       ready: () => cluster.ready(),
       onSilence: (callback) => cluster.onSilence(callback),
       holdsLease: () => cluster.holdsLease,
+      showUnopened: (partitions) => cluster.showUnopened(partitions),
       leave: () => cluster.leave(),
       close: () => undo.run(),
     };

@@ -105,6 +105,7 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
       logger,
     });
     undo.push(async () => partitions.close());
+    storage.showUnopened?.(() => partitions.unopened());
     const effective = new EffectiveSettings(settings, () => metadata.image, storage.brokerIds[0] as number);
     const tls = settings.listeners.some((listener) => listener.tls !== undefined)
       ? await openTls(settings, () => effective.current, { ...runtime, logger })

@@ -30,6 +30,8 @@ export interface Storage {
   onSilence(callback: (silent: boolean) => void): void;
   /** Whether nobody can have replaced this process without its hearing of it, at this very moment. */
   readonly holdsLease: () => boolean;
+  /** Where others can look at this process: `partitions` is asked now and then for those that are led here and not open. */
+  showUnopened?(partitions: () => readonly string[]): void;
   /** Others lead from now on, if there are any: a planned stop. What is asked for meanwhile is answered. */
   leave(): Promise<void>;
   /** Commits what was appended and gives everything up. */

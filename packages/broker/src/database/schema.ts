@@ -207,4 +207,13 @@ export const MIGRATIONS: readonly Migration[] = [
       alter table journal set (vacuum_truncate = false, toast.vacuum_truncate = false);
     `,
   },
+  {
+    version: 8,
+    name: 'what the processes lead and do not serve',
+    needs: 6,
+    sql: `
+      -- How many partitions the process had not open when it renewed its lease, and a few of them.
+      alter table sessions add column unopened integer, add column unopened_names text[];
+    `,
+  },
 ];

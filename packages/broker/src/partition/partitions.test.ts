@@ -129,6 +129,19 @@ test('what could not be opened is tried again', async () => {
   assert.notEqual(partitions.get(ID, 0), undefined);
 });
 
+test('what is led here and not open is told, until it is open or led elsewhere', async () => {
+  const failure = new LogError('IO', 'the store does not answer');
+  failures = [failure, failure];
+  await change([created(HERE, HERE, HERE, ELSEWHERE)]);
+  assert.deepEqual(partitions.unopened(), ['clicks-0', 'clicks-1']);
+  failures = [failure];
+  await change([led(ELSEWHERE, 1)]);
+  assert.deepEqual(partitions.unopened(), ['clicks-1']);
+  clock.advance(1000);
+  await partitions.settled();
+  assert.deepEqual(partitions.unopened(), []);
+});
+
 for (const code of ['IO', 'CORRUPT'] as const) {
   test(`a partition that cannot be read (${code}) does not keep a process from starting with the others`, async () => {
     image = applyChanges(image, [created(HERE, HERE)]);

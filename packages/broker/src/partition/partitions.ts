@@ -117,6 +117,20 @@ export class Partitions {
     }
   }
 
+  /** Those that are led here and not open, as `topic-index`: they are being taken over, or cannot be. */
+  unopened(): string[] {
+    const { topics } = this.#options.metadata.image;
+    return [...new Set([...this.#work.keys(), ...this.#retries.keys()])].flatMap((name) => {
+      const { id = '', partitions = [] } = topics.get(name) ?? {};
+      const opened = this.#byId.get(id)?.opened;
+      return partitions.flatMap((partition, index) => {
+        const leaderEpoch = this.#epochHere(partition);
+        const isOpen = leaderEpoch === opened?.[index]?.leaderEpoch;
+        return leaderEpoch === undefined || isOpen ? [] : [`${name}-${index}`];
+      });
+    });
+  }
+
   /** Resolves when everything that the image of now asks for (of one topic, or of all) is open, or removed, as far as that is possible. */
   async settled(topic?: string): Promise<void> {
     await (topic === undefined ? Promise.all(this.#work.values()) : this.#work.get(topic));

@@ -37,6 +37,7 @@ describe('the status of a cluster', { skip: real.missing }, () => {
       brokers: 2,
       program: 'p',
     });
+    cluster.showUnopened(() => [0, 1, 2, 3, 4, 5, 6].map((index) => `u-${index}`));
     await cluster.join([0, 1].map((id) => ({ id, host: 'here', port: 9092 + id, rack: 'a' })));
     const partition = { leader: 1, leaderEpoch: 0, replicas: [1], isr: [1] };
     const partitions = [partition, partition, { ...partition, leader: -1 }];
@@ -64,11 +65,16 @@ describe('the status of a cluster', { skip: real.missing }, () => {
     const [{ leaseMs, ...process } = assert.fail()] = status.processes;
     assert.ok(leaseMs > 0 && leaseMs <= 3000);
     assert.deepEqual([process.brokerIds, process.program], [[0, 1], 'p']);
+    assert.deepEqual([process.unopened, process.unopenedNames], [7, ['u-0', 'u-1', 'u-2', 'u-3', 'u-4']]);
     assert.deepEqual([status.topics, status.partitions, status.leaderless], [1, 3, 1]);
     const { bytes, inlineBytes, rows, objects, databaseBytes } = status.storage;
     assert.deepEqual([bytes, inlineBytes, rows, objects], [1000, 1000, 1, 0]);
     assert.ok(databaseBytes > 1e6);
     await cluster.close();
+
+    await database.query({ name: '', text: 'alter table sessions drop unopened, drop unopened_names' });
+    const [older] = (await clusterStatus(database, runtime))!.processes;
+    assert.deepEqual([older?.unopened, older?.unopenedNames], [null, []], 'before the upgrade');
     await database.close();
   });
 });

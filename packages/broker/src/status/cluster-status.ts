@@ -1,6 +1,6 @@
 // `moldau cluster status`: what PostgreSQL knows of a cluster, read past its brokers, since they may be what is wrong.
 //
-//   sessions, metadata   who takes part, whose lease has how long to go, how far each follows the metadata, who leads how much
+//   sessions, metadata   who takes part, whose lease has how long to go, how far each follows the metadata, who leads how much, and what of it is not open
 //   partitions, batches, objects   how much is kept, and in how many rows and objects
 //   PostgreSQL's own counters      how many objects were ever written
 //
@@ -19,6 +19,10 @@ export interface ProcessStatus {
   readonly leaseMs: number;
   /** Changes of the metadata that it had not seen when it renewed its lease; null: it has not yet. */
   readonly behind: number | null;
+  /** Partitions that it led then and had not open: they were being taken over, or cannot be; null: it does not tell. */
+  readonly unopened: number | null;
+  /** A few of those. */
+  readonly unopenedNames: readonly string[];
 }
 
 export interface BrokerStatus {
@@ -70,7 +74,10 @@ const PROCESSES: Statement = {
   text: `
     select host, program, broker_ids as "brokerIds",
       (extract(epoch from lease_end - clock_timestamp()) * 1000)::bigint as "leaseMs",
-      (select version from metadata) - seen_version as behind
+      (select version from metadata) - seen_version as behind,
+      -- The tables may be older than this program, and lack the columns.
+      (to_jsonb(sessions) ->> 'unopened')::integer as unopened,
+      array(select jsonb_array_elements_text(nullif(to_jsonb(sessions) -> 'unopened_names', 'null'))) as "unopenedNames"
     from sessions order by broker_ids`,
 };
 

@@ -1,7 +1,7 @@
 // `moldau cluster status`: who takes part in a cluster, who leads, and what its records take and cost. It asks PostgreSQL, not the brokers.
 
 import { Option, type Command } from 'commander';
-import type { ClusterStatus } from '@moldau/broker/status/cluster-status.ts';
+import type { ClusterStatus, ProcessStatus } from '@moldau/broker/status/cluster-status.ts';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { localCommand, runs } from '../command/client-command.ts';
@@ -53,6 +53,15 @@ async function read(url: string): Promise<ClusterStatus> {
   }
 }
 
+function unopenedText({
+  unopened,
+  unopenedNames,
+}: Pick<ProcessStatus, 'unopened' | 'unopenedNames'>): string {
+  if (unopened === null) return 'not told';
+  if (unopened === 0) return 'none';
+  return `${countText(unopened)}: ${unopenedNames.join(', ')}${unopened > unopenedNames.length ? ', ...' : ''}`;
+}
+
 function shown(status: ClusterStatus): View {
   const { storage, processes } = status;
   const putsUsd = (storage.objectsWritten / 1000) * PRICE.putsBy1000;
@@ -69,13 +78,15 @@ function shown(status: ClusterStatus): View {
           { head: 'program', shrinkTo: 10 },
           { head: 'lease', ...right },
           { head: 'changes behind', ...right },
+          { head: 'leads, but has not open', shrinkTo: 23 },
         ],
-        rows: processes.map(({ host, brokerIds, program, leaseMs, behind }) => [
+        rows: processes.map(({ host, brokerIds, program, leaseMs, behind, ...process }) => [
           host,
           brokerIds.join(', '),
           program,
           leaseMs < 0 ? `over for ${durationText(-leaseMs)}` : durationText(leaseMs),
           behind,
+          unopenedText(process),
         ]),
       },
       {

@@ -68,6 +68,7 @@ export class ClusterMember implements Cluster {
   /** The brokers answer, and have not got their share yet. */
   #wantsShare = false;
   readonly #lease: OwnLease;
+  #unopened: () => readonly string[] = () => [];
   #ended = false;
 
   constructor(options: ClusterOptions, membership: Membership) {
@@ -162,6 +163,10 @@ export class ClusterMember implements Cluster {
     this.#lease.onSilence = callback;
   }
 
+  showUnopened(partitions: () => readonly string[]): void {
+    this.#unopened = partitions;
+  }
+
   get holdsLease(): boolean {
     return this.#lease.isHeld;
   }
@@ -187,9 +192,9 @@ export class ClusterMember implements Cluster {
     const { clock, database, leaseMs } = this.#options;
     const askedAt = clock.monotonic();
     const session = this.#session;
-    const seen = this.metadata.link.version;
+    const state = { seen: this.metadata.link.version, unopened: this.#unopened() };
     try {
-      const renewed = await sessions.renewSession(this.#own, session, leaseMs, seen, leaseMs / 2);
+      const renewed = await sessions.renewSession(this.#own, session, leaseMs, state, leaseMs / 2);
       this.#outage.worked();
       this.metadata.endsAt(renewed);
       const isSteady = this.#isSteady();

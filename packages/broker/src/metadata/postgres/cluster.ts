@@ -54,6 +54,8 @@ export interface Cluster {
    * leads.
    */
   onSilence(callback: (silent: boolean) => void): void;
+  /** `partitions` names those that are led here and not open. Each renewal of the lease notes them, for `moldau cluster status`. */
+  showUnopened(partitions: () => readonly string[]): void;
   /** False from the moment on that the lease may have ended, until the silence is over. */
   readonly holdsLease: boolean;
 }

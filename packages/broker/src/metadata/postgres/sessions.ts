@@ -32,6 +32,9 @@ export interface KnownSession {
   readonly renewals: number;
 }
 
+/** So many of the partitions that a process has not open are named; all are counted. */
+const NAMED_UNOPENED = 5;
+
 const COLUMNS = `id, folder, host, broker_ids as "brokerIds", renewals, lease_end < clock_timestamp() as ended`;
 
 /** One at a time gives or takes ids. */
@@ -72,7 +75,8 @@ const RENEW: Statement = {
   name: 'session_renew',
   text: `
     with renewed as (
-      update sessions set renewals = renewals + 1, lease_end = clock_timestamp() + $2 * interval '1 millisecond', seen_version = $3
+      update sessions set renewals = renewals + 1, lease_end = clock_timestamp() + $2 * interval '1 millisecond', seen_version = $3,
+        unopened = $4, unopened_names = $5
       where id = $1 returning renewals
     )
     select version, change_id as id, (select renewals from renewed) as renewals,
@@ -132,15 +136,24 @@ export interface Renewed extends Link {
   readonly othersOver: boolean;
 }
 
-/** Also says how far the metadata are. @param seen how far this process has followed them */
+/** What a process tells of itself, for people. */
+export interface ProcessState {
+  /** How far it has followed the metadata. */
+  readonly seen: number;
+  /** Partitions that it leads and has not open. */
+  readonly unopened: readonly string[];
+}
+
+/** Also says how far the metadata are. */
 export async function renewSession(
   queries: Queries,
   id: string,
   leaseMs: number,
-  seen: number,
+  { seen, unopened }: ProcessState,
   limitMs: number,
 ): Promise<Renewed> {
-  const [row] = await queries.query<Renewed>({ ...RENEW, limitMs }, [id, leaseMs, seen]);
+  const values = [id, leaseMs, seen, unopened.length, unopened.slice(0, NAMED_UNOPENED)];
+  const [row] = await queries.query<Renewed>({ ...RENEW, limitMs }, values);
   if (row === undefined) throw new Error('the table of the metadata has no row');
   return row;
 }
