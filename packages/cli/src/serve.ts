@@ -85,7 +85,8 @@ function parseBrokers(text: string): number {
 }
 
 async function serve(options: ServeOptions): Promise<void> {
-  const clock = new NodeClock();
+  // A start that waits for PostgreSQL or the store has nothing but a timer meanwhile. Whatever ends a broker ends the process.
+  const clock = new NodeClock({ holdsProcess: true });
   const logger = createLogger(options.logLevel, process.stderr.isTTY, clock);
   const given = readSettings(options, logger);
   const place = given && placeOf(options, given);
