@@ -14,6 +14,7 @@ import { Progress } from './output/progress.ts';
 import type { Terminal } from './output/terminal.ts';
 
 const POSTGRES = /^postgres(?:ql)?:\/\//;
+const ANY_URL = /^[\w+:-]+:\/\//;
 /** Files that the logs of a folder may have open. */
 const MAX_OPEN_FILES = 500;
 
@@ -70,6 +71,12 @@ async function placeOf(
     const { openClusterPlace } = await import('@moldau/broker/migrate/cluster-place.ts');
     return () => openClusterPlace({ ...common, postgres: place, bucket, endpoint: s3Endpoint });
   }
+  // It would become a folder, with the password in its name.
+  if (ANY_URL.test(place))
+    throw usageFailure(
+      'One of the places is an address, but neither a folder nor a PostgreSQL.',
+      'That of a cluster is like postgres://user@host/database.',
+    );
   const { embeddedStorage } = await import('@moldau/broker/embedded-storage.ts');
   const { brokerSettingsFrom } = await import('@moldau/broker/settings/broker-settings.ts');
   const { settings } = brokerSettingsFrom('', []);

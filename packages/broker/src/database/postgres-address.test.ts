@@ -52,7 +52,13 @@ describe('the address of PostgreSQL', () => {
   });
 
   it('is refused without a word of what was in it', async () => {
-    for (const url of ['me:secret@db', 'http://me:secret@db/', 'postgres://me:secret@d b:x/data']) {
+    for (const url of [
+      'me:secret@db',
+      'http://me:secret@db/',
+      'postgres://me:secret@d b:x/data',
+      'postgres://me:/secret@db/data',
+      'postgres://me:12/secret@db',
+    ]) {
       await assert.rejects(addresses(url), (error: Error) => {
         assert.match(error.message, /^The address of PostgreSQL cannot be read/);
         return !`${error.stack} ${JSON.stringify(error)}`.includes('secret') && error.cause === undefined;

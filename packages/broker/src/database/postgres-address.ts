@@ -19,6 +19,8 @@ const FORM = /^(postgres(?:ql)?:\/\/(?:[^/?]*@)?)([^/?]*)(.*)$/;
 export async function postgresAddresses(url: string): Promise<readonly PostgresAddress[]> {
   const [, before, hosts, after] = FORM.exec(url) ?? [];
   if (before === undefined || hosts === undefined || after === undefined) throw notAnAddress();
+  // A password with a slash in it: its rest would be taken for the name of the database, and be told.
+  if (/^[^?]*@/.test(after)) throw notAnAddress();
   return Promise.all(hosts.split(',').map((host) => addressOf(`${before}${host}${after}`)));
 }
 

@@ -140,6 +140,9 @@ describe('opening a bucket', () => {
       `s3://bucket/${'x'.repeat(101)}`,
     ])
       await assert.rejects(open({ bucket }), { code: 'REFUSED', message: /names no bucket/ });
+    await assert.rejects(open({ bucket: 's3://key:se/cret@bucket' }), {
+      message: /^s3:\/\/\.\.\.@bucket names no/,
+    });
     await assert.rejects(open({ endpoint: 'localhost:9000' }), { code: 'REFUSED', message: /has the form/ });
   });
 

@@ -61,7 +61,7 @@ function parseBucket(url: string, endpoint: string | undefined): S3Location & { 
   if (bucket === undefined || folder.length > MAX_PREFIX_LENGTH)
     throw new ObjectStoreError(
       'REFUSED',
-      `${url} names no bucket: it has the form s3://name or s3://name/prefix, the name with small letters, digits, hyphens and dots`,
+      `${withoutCredentials(url)} names no bucket: it has the form s3://name or s3://name/prefix, the name with small letters, digits, hyphens and dots`,
     );
   if (endpoint !== undefined && !/^https?:\/\/[^/@]+\/?$/.test(endpoint))
     throw new ObjectStoreError(
@@ -72,6 +72,9 @@ function parseBucket(url: string, endpoint: string | undefined): S3Location & { 
   const name = `s3://${bucket}${folder === '' ? '' : `/${folder}`}${where}`;
   return { name, bucket, prefix: folder === '' ? '' : `${folder}/` };
 }
+
+/** Other programs take them in front of the name. */
+const withoutCredentials = (url: string): string => url.replace(/^(\w+:\/\/)?.*@/s, '$1...@');
 
 /** Amazon wants the bucket in the host's name, where its certificate allows it; others have it in the path. */
 function urlOf(bucket: string, endpoint: string | undefined, region: string): URL {

@@ -1,0 +1,19 @@
+// `moldau migrate` as a process: what it takes for a place.
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test from 'node:test';
+
+const MAIN = new URL('main.ts', import.meta.url).pathname;
+
+test('a mistyped address is no folder, and is not repeated', (t) => {
+  const cwd = mkdtempSync(join(tmpdir(), 'moldau-migrate-'));
+  t.after(() => rmSync(cwd, { recursive: true, force: true }));
+  const command = [MAIN, 'migrate', '--from', 'data', '--to', 'postgre://me:secret@db/data'];
+  const { status, stderr } = spawnSync(process.execPath, command, { cwd, encoding: 'utf8' });
+  assert.match(stderr, /neither a folder nor a PostgreSQL/);
+  assert.doesNotMatch(stderr, /secret/);
+  assert.deepEqual([status, readdirSync(cwd)], [2, []]);
+});
