@@ -50,6 +50,9 @@ export class ConsumerRun implements WorkHost {
   readonly #commits: AutomaticCommits;
   readonly #starts: StartOffsets;
   readonly #stopping = new AbortController();
+  /** Aborted behind the last commit: where a group begins is still looked for while it stops. */
+  readonly #stopped = new AbortController();
+  readonly #keeping = new Set<Promise<void>>();
   readonly #schedule: BatchSchedule;
   /** Failures in a row, by partition. */
   readonly #failures = new Map<string, number>();
@@ -100,15 +103,18 @@ export class ConsumerRun implements WorkHost {
     this.#loop = this.#takeAndWork();
   }
 
-  /** Partitions came of which the group may have committed nothing. */
-  async keepStarts(partitions: readonly TopicPartition[]): Promise<void> {
+  /** Partitions came of which the group may have committed nothing. `placed`: when they have been put where they begin. */
+  keepStarts(partitions: readonly TopicPartition[], placed: Promise<void>): void {
     if (!this.#automatic) return;
-    try {
-      await this.#starts.keep(partitions, this.#stopping.signal);
-    } catch (error) {
-      if (this.running)
-        this.#around.logger.warn(`Where the group begins is not committed: ${(error as Error).message}`);
-    }
+    const { signal } = this.#stopped;
+    const keeping = placed
+      .then(() => this.#starts.keep(partitions, signal))
+      .catch((error: Error) => {
+        if (!signal.aborted)
+          this.#around.logger.warn(`Where the group begins is not committed: ${error.message}`);
+      })
+      .finally(() => this.#keeping.delete(keeping));
+    this.#keeping.add(keeping);
   }
 
   /** Lets what is in work end, and commits. */
@@ -117,7 +123,13 @@ export class ConsumerRun implements WorkHost {
     this.#schedule.stop();
     await this.#loop;
     await this.#schedule.over();
-    if (this.#automatic) await waitAtMost(this.#around.clock, LAST_COMMIT, this.#commits.commit());
+    if (this.#automatic)
+      await waitAtMost(
+        this.#around.clock,
+        LAST_COMMIT,
+        Promise.all([this.#commits.commit(), ...this.#keeping]),
+      );
+    this.#stopped.abort();
   }
 
   /** The partition is read from elsewhere: what is in work of it counts no more. `offset`: undefined where only the broker knows it. */

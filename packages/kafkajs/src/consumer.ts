@@ -295,7 +295,7 @@ class FacadeConsumer {
     running.sought.clear();
     // Who begins at the beginning passes over nothing.
     if (this.#subscriptions.fromBeginning !== true && partitions.length > 0)
-      void placed.then(() => running.run.keepStarts(partitions));
+      running.run.keepStarts(partitions, placed);
     this.#tellJoined(running);
   }
 

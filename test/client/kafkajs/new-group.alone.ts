@@ -61,3 +61,12 @@ test('a message that came while nobody was there', { timeout: 60_000 }, () =>
     await send();
   }),
 );
+
+test('a message that came after the first member had stopped at once', { timeout: 60_000 }, () =>
+  comesTo(async (consumer, begun, send) => {
+    await consumer.run({ eachMessage: async () => {} });
+    await consumer.disconnect();
+    await send();
+    await begun();
+  }),
+);
