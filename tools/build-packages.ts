@@ -6,7 +6,7 @@
 //     LICENSES-OF-OTHERS.txt               of what others wrote and is in it, if anything is
 //     dist/index.js                        looks at Node's version, then loads:
 //       commonjs/*.js                      the code, for `require` and `import`: a process has it once, whoever loads it how
-//     dist/modules/*.js                    the code as ES modules: for bundlers, which cannot take CommonJS apart
+//     dist/modules/*.js                    the code as ES modules: for bundlers, which cannot take CommonJS apart; it looks at the version too
 //     dist/types/PACKAGE/*.d.ts            see collect-types.ts
 //
 // The command has its code in dist/ alone. Without FOLDER: .cache/packages. What is there is replaced. Here, in the repository, everything runs from the
@@ -128,7 +128,15 @@ async function libraryIn(
   const inputs = await bundlePackage(root, name, ['index'], modules, outside);
   writeFileSync(join(modules, 'package.json'), json({ type: 'module' }));
   writeCommonJs(modules, join(dist, 'commonjs'));
-  writeFileSync(join(dist, 'index.js'), entry(described.name));
+  const look = lookAtNode(described.name);
+  writeFileSync(
+    join(dist, 'index.js'),
+    `'use strict';\n${look}module.exports = require('./commonjs/index.js');\n`,
+  );
+  // A bundle is made on one machine and run on another. A module of its own: what is imported runs before who imports it.
+  writeFileSync(join(modules, 'node-version.js'), look);
+  const index = join(modules, 'index.js');
+  writeFileSync(index, `import './node-version.js';\n${readFileSync(index, 'utf8')}`);
   collectTypes(emitted, name, join(dist, 'types'), Object.keys(own));
   writeLicences(folder, inputs);
   const types = `./dist/types/${name}/index.d.ts`;
@@ -151,13 +159,11 @@ function writeLicences(folder: string, inputs: readonly string[]): void {
 }
 
 /** Runs in any Node: nothing else is read before it has looked. */
-function entry(name: string): string {
-  return `'use strict';
-if (Number.parseInt(process.versions.node, 10) < ${NODE_NEEDED})
+function lookAtNode(name: string): string {
+  return `if (Number.parseInt(process.versions.node, 10) < ${NODE_NEEDED})
   throw new Error(
     '${name} needs Node.js ${NODE_NEEDED} or newer; this is ' + process.versions.node + ' (' + process.execPath + ').',
   );
-module.exports = require('./commonjs/index.js');
 `;
 }
 

@@ -22,6 +22,7 @@ import { runCommand } from '../../interop/run-command.ts';
 
 const LIMIT_MS = 120_000;
 const BUNDLER = ['rollup@4.71.1', '@rollup/plugin-node-resolve@16.1.0'];
+const AS_OLD_NODE = `Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '20.1.0' } });`;
 const root = join(import.meta.dirname, '..', '..', '..');
 const folder = mkdtempSync(join(tmpdir(), 'moldau-packages-'));
 const project = join(folder, 'project');
@@ -134,7 +135,7 @@ void describe('the packages', { concurrency: 4 }, () => {
 
   void test('on a Node that is too old a package says so', async () => {
     const libraries = PUBLISHED.filter((name) => name !== 'cli').map((name) => `@moldau/${name}`);
-    const program = `Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '20.1.0' } });
+    const program = `${AS_OLD_NODE}
     for (const name of ${JSON.stringify(libraries)})
       try { require(name); } catch (error) { console.log(error.message); }`;
     const said = await runCommand(process.execPath, ['--eval', program], { cwd: project });
@@ -181,7 +182,7 @@ void describe('the packages', { concurrency: 4 }, () => {
   });
 });
 
-/** Bundles `bundled-program.ts`, and runs that from an empty folder. */
+/** Bundles `bundled-program.ts`, and runs that from an empty folder; on a Node that is too old it says so. */
 async function runsAlone(
   name: string,
   bundle: (program: string, bundled: string) => Promise<string>,
@@ -193,6 +194,11 @@ async function runsAlone(
   const file = join(alone, name);
   await bundle(program, file);
   assert.equal(await runCommand(process.execPath, [file], { cwd: alone }), 'none gzip snappy lz4 zstd');
+  const old = ['--import', `data:text/javascript,${AS_OLD_NODE}`, file];
+  await assert.rejects(
+    runCommand(process.execPath, old, { cwd: alone }),
+    /needs Node.js 24 or newer; this is 20.1.0 /,
+  );
 }
 
 interface Background {
