@@ -63,6 +63,7 @@ const HINTS: Readonly<Record<string, string>> = {
   CONNECTION_FAILED: 'Is the broker running there? "moldau doctor" checks the way to it step by step.',
   CORRUPT_MESSAGE:
     'The log of the broker names the file. With a Moldau broker stopped, "moldau doctor --data <folder>" says what can be saved.',
+  KAFKA_STORAGE_ERROR: '"moldau doctor" tells whether files are damaged or a disk is full.',
   TIMED_OUT: 'A larger --timeout waits longer; "moldau doctor" tells whether all brokers answer.',
   SASL_AUTHENTICATION_FAILED: 'Check --sasl, --sasl-user and where the password comes from.',
   UNSUPPORTED_SASL_MECHANISM: "Choose one of the broker's mechanisms with --sasl.",

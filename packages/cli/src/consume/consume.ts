@@ -19,6 +19,7 @@ import { watchReader } from './gone-reader.ts';
 import { startsOfLast } from './last-records.ts';
 import { SHORT_WAIT_MS, offsetsReader } from './read-offsets.ts';
 import { recordPrinter } from './record-printer.ts';
+import { watchStalls } from './stall-watch.ts';
 import { parseStart, startOffset } from './start-place.ts';
 
 export interface ConsumeOptions {
@@ -100,7 +101,9 @@ async function consume(
     options.exit === true
       ? endSignal(new EndWatch(consumer, ends, options.group !== undefined))
       : watchReader();
-  const signal = AbortSignal.any([context.signal, over.signal]);
+  const patience = options.exit === true ? context.connection.timeout : Infinity;
+  using stalls = watchStalls(consumer, patience, (text) => context.note(text));
+  const signal = AbortSignal.any([context.signal, over.signal, stalls.signal]);
   let printed = 0;
   try {
     for await (const batch of consumer.batches({ signal })) {
@@ -125,10 +128,12 @@ async function consume(
       }
       // Whoever follows wants to see a record when it comes.
       if (options.exit !== true || context.terminal.interactive) await context.output.flush();
+      stalls.wentOn();
     }
   } catch (error) {
     if (!signal.aborted) throw error;
   }
+  if (!over.signal.aborted && printed !== options.count) stalls.signal.throwIfAborted();
   return finish(context, consumer);
 }
 

@@ -2,6 +2,7 @@
 
 import { countOf } from '../output/number-text.ts';
 import type { TopicInfo } from '@moldau/client/cluster/cluster.ts';
+import { isOutOfService } from '../topics/out-of-service.ts';
 import { failure, ok, warning, type Finding } from './finding.ts';
 
 /** Records that far in the future are taken for a wrong clock, in ms. */
@@ -15,7 +16,7 @@ export function partitionFindings(topics: readonly TopicInfo[]): readonly Findin
     partitions.map((partition) => ({ place: `${name}-${partition.partition}`, ...partition })),
   );
   const leaderless = all.filter(({ leader }) => leader < 0);
-  const offline = all.filter((each) => each.leader >= 0 && each.offline.includes(each.leader));
+  const offline = all.filter(isOutOfService);
   const behind = all.filter(({ leader, isr, replicas }) => leader >= 0 && isr.length < replicas.length);
   const found: Finding[] = [];
   if (leaderless.length > 0) {

@@ -11,6 +11,7 @@ import { EXIT } from '../command/exit-code.ts';
 import { countOf } from '../output/number-text.ts';
 import type { View } from '../output/output.ts';
 import type { Look, Terminal } from '../output/terminal.ts';
+import { isOutOfService } from '../topics/out-of-service.ts';
 import { gather } from '../values/count.ts';
 import { advertisedFinding, sharedAddressFindings } from './address-findings.ts';
 import { clockFinding, partitionFindings, spaceFindings } from './cluster-findings.ts';
@@ -132,7 +133,7 @@ async function clocks(context: CommandContext, topics: readonly TopicInfo[]): Pr
     .filter(({ internal }) => !internal)
     .flatMap(({ name, partitions }) =>
       partitions
-        .filter(({ leader }) => leader >= 0)
+        .filter((each) => each.leader >= 0 && !isOutOfService(each))
         .map(({ partition }) => ({ topic: name, partition, at: 'max-timestamp' as const })),
     )
     .slice(0, CLOCK_PARTITIONS);

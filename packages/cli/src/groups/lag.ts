@@ -10,6 +10,7 @@ import type { Admin } from '@moldau/client/admin/admin.ts';
 import { clientCommand, runs, type CommandContext } from '../command/client-command.ts';
 import { succeeded } from '../command/outcomes.ts';
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
+import { namesText } from '../output/names-text.ts';
 import { countText } from '../output/number-text.ts';
 import { renderView, type View } from '../output/output.ts';
 import { gatherList, countFrom } from '../values/count.ts';
@@ -47,11 +48,23 @@ export function addGroupsLag(parent: Command): void {
         const { lags, exitCode } = await look(context, admin, options, names);
         if (lags.length > 0 || exitCode === EXIT.ok) await context.output.show(viewOf(lags, undefined));
         const { max } = options;
-        return exitCode === EXIT.ok && max !== undefined && lags.some(({ total }) => total > max)
-          ? EXIT.different
-          : exitCode;
+        return exitCode === EXIT.ok && max !== undefined ? judged(context, lags, max) : exitCode;
       }),
     );
+}
+
+/** A lag that is not known is not a small one: whoever watches by the exit code must hear of it. */
+function judged(context: CommandContext, lags: readonly GroupLag[], max: number): ExitCode {
+  if (lags.some(({ total }) => total > max)) return EXIT.different;
+  const unknown = lags
+    .flatMap(({ partitions }) => partitions)
+    .filter(({ committed, end }) => committed !== undefined && end === undefined)
+    .map(({ topic, partition }) => `${topic}-${partition}`);
+  if (unknown.length === 0) return EXIT.ok;
+  context.note(
+    `${namesText('partition', [...new Set(unknown)])} could not be asked: the lag there is not known.`,
+  );
+  return EXIT.partly;
 }
 
 interface Look {

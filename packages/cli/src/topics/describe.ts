@@ -5,9 +5,11 @@ import type { Admin } from '@moldau/client/admin/admin.ts';
 import type { TopicDescription } from '@moldau/client/admin/topics/describe-topics.ts';
 import { clientCommand, runs, type CommandContext } from '../command/client-command.ts';
 import { succeeded } from '../command/outcomes.ts';
-import { countText } from '../output/number-text.ts';
+import { namesText } from '../output/names-text.ts';
+import { countOf, countText } from '../output/number-text.ts';
 import type { View } from '../output/output.ts';
 import { chosenTopics } from './chosen-topics.ts';
+import { isOutOfService } from './out-of-service.ts';
 
 interface DescribedTopic extends TopicDescription {
   readonly offsets: readonly { readonly start: number | null; readonly end: number | null }[];
@@ -45,8 +47,15 @@ async function withDetails(
   allConfigs: boolean,
 ): Promise<readonly DescribedTopic[]> {
   const places = topics.flatMap(({ name, partitions }) =>
-    partitions.map(({ partition }) => ({ topic: name, partition })),
+    partitions.filter((each) => !isOutOfService(each)).map(({ partition }) => ({ topic: name, partition })),
   );
+  const out = topics.flatMap(({ name, partitions }) =>
+    partitions.filter(isOutOfService).map(({ partition }) => `${name}-${partition}`),
+  );
+  if (out.length > 0)
+    context.note(
+      `${namesText('partition', out)} ${out.length === 1 ? 'is' : 'are'} out of service: "moldau doctor" tells more.`,
+    );
   const [starts, ends, configs] = await Promise.all([
     admin.offsets.list(
       places.map((place) => ({ ...place, at: 'earliest' as const })),
@@ -67,7 +76,8 @@ async function withDetails(
   let at = 0;
   return topics.map((topic, index) => ({
     ...topic,
-    offsets: topic.partitions.map(() => {
+    offsets: topic.partitions.map((partition) => {
+      if (isOutOfService(partition)) return { start: null, end: null };
       const offsets = {
         start: startResults[at]?.value?.offset ?? null,
         end: endResults[at]?.value?.offset ?? null,
@@ -96,7 +106,7 @@ function viewOf(topics: readonly DescribedTopic[]): View {
           ['topic', topic.name],
           ['id', topic.id],
           ['partitions', topic.partitions.length],
-          ['records', countText(recordCount(topic))],
+          ['records', recordsText(topic)],
           ...Object.entries(topic.configs).map(([name, value]) => [name, value] as const),
         ],
       },
@@ -117,6 +127,11 @@ function viewOf(topics: readonly DescribedTopic[]): View {
 }
 
 /** At most: compacted records and transaction markers count too. */
-function recordCount(topic: DescribedTopic): number {
-  return topic.offsets.reduce((sum, { start, end }) => sum + ((end ?? 0) - (start ?? 0)), 0);
+function recordsText({ offsets }: DescribedTopic): string {
+  const known = offsets.flatMap(({ start, end }) => (start === null || end === null ? [] : [end - start]));
+  const count = countText(known.reduce((sum, each) => sum + each, 0));
+  const unknown = offsets.length - known.length;
+  return unknown === 0
+    ? count
+    : `${count}, and those of ${countOf(unknown, 'partition')} that cannot be asked`;
 }

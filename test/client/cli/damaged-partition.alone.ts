@@ -1,0 +1,70 @@
+// The command at a broker of which one segment is damaged: nothing waits without a word, and nothing takes the partition for empty.
+
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { commandFor, MAIN, type Ended } from './command.ts';
+
+const data = mkdtempSync(join(tmpdir(), 'moldau-damaged-'));
+let moldau: ReturnType<typeof commandFor>;
+let stop: () => Promise<unknown>;
+/** The reader that came upon the damage. */
+let first: Ended;
+
+async function serve(): Promise<void> {
+  const args = ['serve', '--listen', '127.0.0.1:0', '--data', data, '--log-level', 'silent'];
+  const child = spawn(process.execPath, [MAIN, ...args], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const ended = once(child, 'exit');
+  stop = () => (child.kill(), ended);
+  const [ready] = (await once(child.stdout, 'data')) as [Buffer];
+  moldau = commandFor([ready.toString().trim().replace('READY ', '')]);
+}
+
+before(async () => {
+  await serve();
+  await moldau(['topics', 'create', 'orders', '--partitions', '2']);
+  const records = ['{"partition":0,"value":"damaged"}', '{"partition":1,"value":"whole"}'];
+  await moldau(['produce', 'orders', '-F', 'json'], { input: records.join('\n') });
+  await moldau(['consume', 'orders', '--group', 'billing', '--exit']);
+  await stop();
+  const file = join(data, 'logs', 'orders-0', `${'0'.repeat(20)}.log`);
+  writeFileSync(file, readFileSync(file, 'latin1').replace('damaged', 'DAMAGED'), 'latin1');
+  await serve();
+  first = await moldau(['consume', 'orders', '--exit', '--timeout', '2s']);
+});
+
+after(async () => {
+  await stop();
+  rmSync(data, { recursive: true, force: true });
+});
+
+test('consume --exit gives what is whole, names the partition, and ends', () => {
+  assert.deepEqual([first.status, first.out], [1, 'whole\n']);
+  assert.match(first.err, /^moldau: .*KAFKA_STORAGE_ERROR.*orders-0.*\n.*moldau doctor/m);
+});
+
+// Whoever asks that partition is told to try again, and would until the command is ended.
+const PATIENT = ['--timeout', '10m'];
+
+test('doctor names it, and does not wait for it', async () => {
+  const { status, out } = await moldau(['doctor', ...PATIENT]);
+  assert.equal(status, 1);
+  assert.match(out, /✗ storage .*orders-0/);
+  assert.match(out, /✓ clocks/);
+});
+
+test('topics describe names it, and does not count it as empty', async () => {
+  const { out, err } = await moldau(['topics', 'describe', 'orders', ...PATIENT]);
+  assert.match(out, /^records +1, and those of 1 partition that cannot be asked$/m);
+  assert.match(err, /orders-0 .*out of service/);
+});
+
+test('groups lag --max does not take a lag that is not known for a small one', async () => {
+  const { status, err } = await moldau(['groups', 'lag', 'billing', '--max', '10', '--timeout', '2s']);
+  assert.equal(status, 4);
+  assert.match(err, /orders-0 could not be asked/);
+});
