@@ -8,6 +8,8 @@
 //
 // Must stay true:
 //   - rows are locked in this order: writers, journal, partitions, each by id;
+//   - no row of `writers` is deleted, and its turn only grows: its process may be idle or paused, not dead, and would make it anew with any turn, below those
+//     that it and its followers have seen;
 //   - a turn that ends without a commit moves on by a random number: after a failover to a standby that lacked some commits none of their turns comes again, so that
 //     the process finds out with its next commit.
 /** A turn that ends without a commit. */
