@@ -63,7 +63,7 @@ async function takeLock(disk: Disk, folder: string): Promise<DiskLock> {
     if (!(error instanceof DiskError) || error.code !== 'LOCKED') throw error;
     throw new DataFolderError(
       'LOCKED',
-      `the data folder ${folder} belongs to another process (${error.message}). Stop that one, or give this one a folder of its own with --data.`,
+      `the data folder ${folder} belongs to another process (${error.message}). Stop that one first. A second broker needs a folder of its own: --data.`,
       { cause: error },
     );
   }
