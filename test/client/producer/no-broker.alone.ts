@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 
 import { connect } from '@moldau/client';
 import { startBroker } from '@moldau/testing';
@@ -74,4 +75,19 @@ test('a transaction that cannot begin says why no broker is reached', async () =
       message: /coordinator of shop .* within 60000 ms; the last try failed with CONNECTION_FAILED: /,
     },
   );
+});
+
+test('a send that its signal ends says which host was not found, and who named it', async () => {
+  const settings = { 'advertised.listeners': 'PLAINTEXT://kafka-in-docker.invalid:9092' };
+  await using broker = await startBroker({ topics: { orders: 1 }, settings });
+  const kafka = connect({ brokers: broker.brokers });
+  const limit = new AbortController();
+  const sent = kafka.producer({ closeTimeout: 0 }).send('orders', { value: 'x' }, { signal: limit.signal });
+  while (!kafka.status.brokers.some(({ lastError }) => lastError !== undefined)) await setImmediate();
+  limit.abort();
+  await assert.rejects(sent, {
+    code: 'ABORTED',
+    message: /kafka-in-docker\.invalid:9092.*advertised\.listeners/s,
+  });
+  await kafka.close().catch(() => {});
 });

@@ -2,7 +2,8 @@
 //
 // Must stay true: nothing is kept of the signal once the promise is settled.
 
-import { aborted } from '../errors/kafka-error.ts';
+import { withoutHint } from '../connection/connect-error.ts';
+import { aborted, clientError, KafkaError } from '../errors/kafka-error.ts';
 
 /** As `promise`, or ABORTED of `what` once `signal` is aborted. */
 export function orAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined, what: string): Promise<T> {
@@ -20,4 +21,11 @@ export function orAborted<T>(promise: Promise<T>, signal: AbortSignal | undefine
     if (signal.aborted) onAbort();
     else signal.addEventListener('abort', onAbort, { once: true });
   });
+}
+
+/** A signal is often a time limit: whose wait it has ended wants to know what was in the way. Other errors say that themselves. */
+export function withObstacle(error: unknown, unreachable: KafkaError | undefined): unknown {
+  if (unreachable === undefined || !(error instanceof KafkaError) || error.code !== 'ABORTED') return error;
+  const message = `${withoutHint(error)}; the last try failed with ${withoutHint(unreachable)}`;
+  return clientError('ABORTED', message, { cause: error.cause, hint: unreachable.hint });
 }

@@ -21,7 +21,7 @@ import type { ProducerBatch } from './batch/producer-batch.ts';
 import { RecordGroup, type SentMany } from './batch/record-group.ts';
 import { IdempotentIdentity } from './identity/idempotent-identity.ts';
 import { noIdentity } from './identity/no-identity.ts';
-import { orAborted } from './or-aborted.ts';
+import { orAborted, withObstacle } from './or-aborted.ts';
 import type { ProducerIdentity } from './producer-identity.ts';
 import type { Producer, Sendable, SendOptions } from './producer-api.ts';
 import { type ProducerOptions, type ProducerSettings, producerSettings } from './producer-options.ts';
@@ -128,7 +128,7 @@ export class BatchingProducer implements Producer, RecordSink {
       const signal = options?.signal;
       if (signal !== undefined) {
         if (signal.aborted) throw aborted(signal, 'send');
-        return orAborted(this.#sendTraced(to, signal), signal, 'send');
+        return orAborted(this.#sendTraced(to, signal), signal, 'send').catch(this.#explain);
       }
       return sendChannel.hasSubscribers ? this.#sendTraced(to) : this.#sendPrepared(to);
     } catch (error) {
@@ -143,7 +143,8 @@ export class BatchingProducer implements Producer, RecordSink {
   ): Promise<SentMany> {
     if (topic === undefined || topic === null) throw misused(topic, records);
     const group = new RecordGroup(nameOf(topic));
-    await sendAll(this, topic, records as Iterable<AnyRecord>, group, this.#cluster.clock, options.signal);
+    const all = records as Iterable<AnyRecord>;
+    await sendAll(this, topic, all, group, this.#cluster.clock, options.signal).catch(this.#explain);
     return group.result();
   }
 
@@ -178,7 +179,7 @@ export class BatchingProducer implements Producer, RecordSink {
   }
 
   async flush(options: SendOptions = {}): Promise<void> {
-    await orAborted(this.#allSettled(), options.signal, 'flush');
+    await orAborted(this.#allSettled(), options.signal, 'flush').catch(this.#explain);
   }
 
   async partitionsFor(
@@ -303,6 +304,10 @@ export class BatchingProducer implements Producer, RecordSink {
     // Who listens pays with a pause for every record that has to wait.
     return this.#line.length === 0 && topic.waiting.length === 0 ? undefined : group.settled();
   }
+
+  readonly #explain = (error: unknown): never => {
+    throw withObstacle(error, this.#cluster.unreachable);
+  };
 
   /** Puts the prepared record in line. */
   #wait(
