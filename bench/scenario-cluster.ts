@@ -106,6 +106,7 @@ async function written(
     ...figures,
     { ...at, metric: 'putsPerGb', value: (after.objectsWritten - before.objectsWritten) / gigabytes },
     { ...at, metric: 'rowsPerGb', value: (after.rows - before.rows) / gigabytes },
+    { ...at, metric: 'walMegabytesPerGb', value: (after.walBytes - before.walBytes) / 1e6 / gigabytes },
   ];
 }
 

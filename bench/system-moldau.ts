@@ -14,6 +14,7 @@ export const POSTGRES_FILE = 'postgres';
 const START_TIMEOUT_MS = 30_000;
 const CLUSTER_TIMEOUT_MS = 180_000;
 const DURABILITY = 'fsync';
+const WAL_BYTES = { name: '', text: `select (pg_current_wal_lsn() - '0/0')::bigint as "walBytes"` };
 
 function flags(port: number, dir: string): string[] {
   return ['--listen', `127.0.0.1:${port}`, '--data', dir, '--durability', DURABILITY];
@@ -101,7 +102,9 @@ async function storedIn(url: string): Promise<Stored> {
   const clock = new NodeClock();
   const database = await openPostgres({ url, clock });
   try {
-    return (await clusterStatus(database, { clock, random: new NodeRandom() }))!.storage;
+    const { storage } = (await clusterStatus(database, { clock, random: new NodeRandom() }))!;
+    const [wal] = await database.query<Pick<Stored, 'walBytes'>>(WAL_BYTES, []);
+    return { ...storage, ...wal! };
   } finally {
     await database.close();
   }

@@ -42,6 +42,8 @@ export interface Stored {
   readonly rows: number;
   /** Since the beginning. */
   readonly objectsWritten: number;
+  /** Likewise: what PostgreSQL has written to its write-ahead log, and so has sent to its standby. */
+  readonly walBytes: number;
 }
 
 export interface System {
