@@ -161,6 +161,14 @@ test('a string longer than the protocol has is refused', () => {
   assert.match(refusal(() => bytes.compactString('s')).message, /more than 32767/);
 });
 
+test('a string that could not be written again is refused: bytes that are no UTF-8 become three each', () => {
+  const garbage = (length: number): Reader =>
+    written((writer) => writer.compactByteString(new Uint8Array(length).fill(0xff), 'b'));
+  const most = Math.floor(MAX_STRING_LENGTH / 3);
+  new Writer().string(garbage(most).compactString('s'), 's');
+  assert.match(refusal(() => garbage(most + 1).compactString('s')).message, /no UTF-8/);
+});
+
 test('bytes are views, not copies', () => {
   const bytes = Uint8Array.from([0, 0, 0, 2, 5, 6]);
   const view = new Reader(bytes).byteString('records');

@@ -12,7 +12,7 @@
  */
 
 import { DecodeError, TooManyElements } from './protocol-error.ts';
-import { decodeUtf8 } from './text.ts';
+import { decodeUtf8, utf8Length } from './text.ts';
 import { UUID_LENGTH } from './uuid.ts';
 
 /** A tagged field that this schema does not know: kept, and written again. */
@@ -379,7 +379,15 @@ export class Reader {
     }
     if (at + length > this.end) throw this.#truncated(field, length);
     this.position = at + length;
-    return decodeUtf8(this.bytes, at, at + length);
+    const text = decodeUtf8(this.bytes, at, at + length);
+    // What was read can be written again, into a record or an answer to others: a byte that is no UTF-8 has become three.
+    if (length * 3 > MAX_STRING_LENGTH && utf8Length(text) > MAX_STRING_LENGTH)
+      throw new DecodeError(
+        field,
+        `a string that is no UTF-8, and as such more than ${MAX_STRING_LENGTH} bytes`,
+        at,
+      );
+    return text;
   }
 
   #view(length: number, field: string): Uint8Array {
