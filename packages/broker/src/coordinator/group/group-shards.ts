@@ -8,7 +8,7 @@ import { CoordinatorShard } from '../coordinator-shard.ts';
 import type { DecisionContext } from '../coordinator-shard.ts';
 import type { TopicCatalog } from './commit-partitions.ts';
 import type { GroupSettings } from './group-settings.ts';
-import { hasRoomFor } from './member-memory.ts';
+import type { MemberMemory } from './member-memory.ts';
 import { GroupState } from './group-state.ts';
 import type { GroupChange, GroupDecision } from './group-state.ts';
 
@@ -54,7 +54,12 @@ export class GroupShards {
     const { maxPendingRequests, retryDelayMs, loadPatienceMs } = settings;
     const shard: GroupShard = new CoordinatorShard(
       { log, clock, random, maxPendingRequests, retryDelayMs, loadPatienceMs, onError },
-      (undo) => new GroupState(settings, undo, { topics, storedInAll: () => this.#storedBytes() }),
+      (undo) =>
+        new GroupState(settings, undo, {
+          topics,
+          storedInAll: () => this.#storedBytes(),
+          membersInAll: () => this.#memberMemory(),
+        }),
     );
     this.#shards.set(partition, { epoch, shard });
     await shard.load();
@@ -84,15 +89,14 @@ export class GroupShards {
     return bytes;
   }
 
-  /** Whether members may take so many bytes more. */
-  hasRoomFor(bytes: number): boolean {
+  #memberMemory(): MemberMemory {
     const held = { members: 0, bytes: 0 };
     for (const { shard } of this.#shards.values()) {
       const { memberMemory } = shard.state;
       held.members += memberMemory.members;
       held.bytes += memberMemory.bytes;
     }
-    return hasRoomFor(bytes, held, this.settings.maxMembersBytes);
+    return held;
   }
 
   /** Decides something about a group. @throws CoordinatorError (rejects) when there is no answer */

@@ -22,7 +22,7 @@ import { readGroupRecord } from './group-records.ts';
 import type { OffsetRecord } from './group-records.ts';
 import type { GroupSettings } from './group-settings.ts';
 import { GroupTransition } from './group-transition.ts';
-import { PENDING_MEMBER_BYTES, type MemberMemory } from './member-memory.ts';
+import { hasRoomFor, memoryOfClassic, type Growth, type MemberMemory } from './member-memory.ts';
 import { expireOffsets } from './offset-expiration.ts';
 import { offsetsOfConsumers, offsetsOfStreams, type OffsetGroup } from './offset-group.ts';
 import { awaitJoins, expireDeadlines, prepareRebalance } from './rebalance.ts';
@@ -54,24 +54,31 @@ export class GroupState implements CoordinatorState<GroupChange> {
   #memberCount = 0;
   #idBytes = 0;
   readonly #storedInAll: () => number;
+  readonly #membersInAll: () => MemberMemory;
 
-  /** @param outside `storedInAll`: `storedBytes` of all partitions together; of this one if it is left out */
+  /** @param outside `storedInAll`, `membersInAll`: `storedBytes` and `memberMemory` of all partitions together; of this one if left out */
   constructor(
     settings: GroupSettings,
     undo: UndoLog,
-    outside: { readonly topics?: TopicCatalog; readonly storedInAll?: () => number } = {},
+    outside: {
+      readonly topics?: TopicCatalog;
+      readonly storedInAll?: () => number;
+      readonly membersInAll?: () => MemberMemory;
+    } = {},
   ) {
     this.settings = settings;
     this.topics = outside.topics ?? NO_TOPICS;
     this.#storedInAll = outside.storedInAll ?? (() => this.storedBytes);
+    this.#membersInAll = outside.membersInAll ?? (() => this.memberMemory);
     this.consumers = new ConsumerGroups(undo);
     this.shares = newShareGroups(undo);
     this.streams = newStreamsGroups(undo);
     this.offsets = new CommittedOffsets(undo);
     this.pending = new TransactionalOffsets(undo);
     this.#groups = new UndoMap(undo, (before, after) => {
-      this.#memberBytes += bytesOf(after) - bytesOf(before);
-      this.#memberCount += countOf(after) - countOf(before);
+      const [was, is] = [memoryOfClassic(before), memoryOfClassic(after)];
+      this.#memberBytes += is.bytes - was.bytes;
+      this.#memberCount += is.members - was.members;
       this.#idBytes += idBytes(after) - idBytes(before);
     });
   }
@@ -84,9 +91,14 @@ export class GroupState implements CoordinatorState<GroupChange> {
     };
   }
 
+  /** Who takes no more than before goes on, however full it is. */
+  hasRoomFor(growth: Growth): boolean {
+    return growth.bytes <= 0 || hasRoomFor(growth, this.#membersInAll(), this.settings.maxMembersBytes);
+  }
+
   /** What is read again at the next start, as it lies in memory: groups without their members, and offsets, committed or pending. */
   get storedBytes(): number {
-    const ids = this.#idBytes + this.consumers.idBytes;
+    const ids = this.#idBytes + this.consumers.idBytes + this.shares.idBytes + this.streams.idBytes;
     return this.groupCount * GROUP_BYTES + ids + this.offsets.bytes + this.pending.bytes;
   }
 
@@ -308,13 +320,8 @@ const NO_TOPICS: TopicCatalog = {
   hash: () => undefined,
 };
 
-const idBytes = (group: ClassicGroup | undefined): number => group?.groupId.length ?? 0;
-
-const countOf = (group: ClassicGroup | undefined): number =>
-  group === undefined ? 0 : group.members.size + group.pendingJoin.size;
-
-const bytesOf = (group: ClassicGroup | undefined): number =>
-  group === undefined ? 0 : group.members.bytes + group.pendingJoin.size * PENDING_MEMBER_BYTES;
+const idBytes = (group: ClassicGroup | undefined): number =>
+  group === undefined ? 0 : group.groupId.length + (group.protocolType?.length ?? 0);
 
 const forgotten = (groupId: string, context: DecisionContext): GroupChange => ({
   kind: 'group',

@@ -5,6 +5,7 @@ import { UndoMap, type UndoLog } from '../undo-log.ts';
 import { MemberTimers, type TimerStart } from './consumer/member-timers.ts';
 import type { GroupFormat } from './group-format.ts';
 import type { MemberGroup } from './member-group.ts';
+import { growthOf, NO_GROWTH, NO_MEMBERS, type Growth, type MemberMemory } from './member-memory.ts';
 
 /** What changes of a group without a record. */
 export interface MemberGroupChange<Group> {
@@ -21,16 +22,20 @@ export class MemberGroups<Member, Group extends MemberGroup<Member>> {
   readonly timers = new MemberTimers();
   readonly #format: GroupFormat<Member, Group>;
   readonly #groups: UndoMap<string, Group>;
+  readonly #bytesOf: (group: Group) => number;
   #memberCount = 0;
   #bytes = 0;
+  #idBytes = 0;
 
   /** @param bytesOf members with all that their group knows, as an estimate */
   constructor(undo: UndoLog, format: GroupFormat<Member, Group>, bytesOf: (group: Group) => number) {
-    const bytes = (group: Group | undefined): number => (group === undefined ? 0 : bytesOf(group));
+    this.#bytesOf = bytesOf;
     this.#format = format;
     this.#groups = new UndoMap(undo, (before, after) => {
-      this.#memberCount += (after?.members.size ?? 0) - (before?.members.size ?? 0);
-      this.#bytes += bytes(after) - bytes(before);
+      const [was, is] = [this.#memoryOf(before), this.#memoryOf(after)];
+      this.#memberCount += is.members - was.members;
+      this.#bytes += is.bytes - was.bytes;
+      this.#idBytes += (after?.groupId.length ?? 0) - (before?.groupId.length ?? 0);
     });
   }
 
@@ -44,6 +49,25 @@ export class MemberGroups<Member, Group extends MemberGroup<Member>> {
 
   get bytes(): number {
     return this.#bytes;
+  }
+
+  /** Of the names of the groups. */
+  get idBytes(): number {
+    return this.#idBytes;
+  }
+
+  /** What the group would take more in memory. */
+  growthTo(after: Group): Growth {
+    const before = this.#groups.get(after.groupId);
+    return before === after ? NO_GROWTH : growthOf(this.#memoryOf(before), this.#memoryOf(after));
+  }
+
+  /** What members have left behind counts as one of them: otherwise each who came and went would find a whole share. */
+  #memoryOf(group: Group | undefined): MemberMemory {
+    const bytes = group === undefined ? 0 : this.#bytesOf(group);
+    return group === undefined || bytes === 0
+      ? NO_MEMBERS
+      : { members: Math.max(1, group.members.size), bytes };
   }
 
   get(groupId: string): Group | undefined {

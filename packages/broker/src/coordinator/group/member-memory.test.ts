@@ -1,5 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { newConsumerGroupHeartbeatRequest } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { newJoinGroupRequest } from '@moldau/protocol/generated/join-group.ts';
+import { newLeaveGroupRequest } from '@moldau/protocol/generated/leave-group.ts';
+import { newShareGroupHeartbeatRequest } from '@moldau/protocol/generated/share-group-heartbeat.ts';
+import {
+  newStreamsGroupHeartbeatRequest,
+  newSubtopology,
+} from '@moldau/protocol/generated/streams-group-heartbeat.ts';
+import { newSyncGroupRequest } from '@moldau/protocol/generated/sync-group.ts';
 import { CoordinatorWorld } from './coordinator-world.ts';
 import { GroupTranscript } from './group-transcript.ts';
 import { memberBytes, textBytes } from './member-memory.ts';
@@ -38,3 +48,101 @@ test('when members take all the memory there is for them, large ones are turned 
   assert.match(third.read(), /GROUP_MAX_SIZE_REACHED/);
   for (const group of [first, second, fourth]) assert.doesNotMatch(group.read(), /GROUP_MAX_SIZE_REACHED/);
 });
+
+const LONG = 'x'.repeat(30_000);
+
+async function answerTo<Response>(world: CoordinatorWorld, response: Promise<Response>): Promise<Response> {
+  await world.shareStage().quiet();
+  return response;
+}
+
+async function consumerBeat(world: CoordinatorWorld, groupId: string, more: object) {
+  const joins = { groupId, memberId: 'm', rebalanceTimeoutMs: 1000, topicPartitions: [], ...more };
+  const client = { ...world.client(1), mayDescribe: () => true, pause: () => undefined };
+  return answerTo(
+    world,
+    world.coordinator.consumerGroupHeartbeat(newConsumerGroupHeartbeatRequest(joins), client),
+  );
+}
+
+async function shareBeat(world: CoordinatorWorld, groupId: string, more: object) {
+  const request = newShareGroupHeartbeatRequest({ groupId, memberId: 'm', ...more });
+  return answerTo(world, world.coordinator.shareGroupHeartbeat(request, world.client(1)));
+}
+
+async function streamsBeat(world: CoordinatorWorld, groupId: string, subtopologyId: string, topic: string) {
+  const request = newStreamsGroupHeartbeatRequest({
+    groupId,
+    memberId: 'm',
+    rebalanceTimeoutMs: 1000,
+    activeTasks: [],
+    standbyTasks: [],
+    warmupTasks: [],
+    topology: { epoch: 0, subtopologies: [newSubtopology({ subtopologyId, sourceTopics: [topic] })] },
+  });
+  return (await answerTo(world, world.coordinator.streamsGroupHeartbeat(request, world.client(0)))).response;
+}
+
+async function classicJoin(world: CoordinatorWorld, apiVersion: number, clientId: string, more: object) {
+  const protocols = [{ name: 'range', metadata: new Uint8Array(0) }];
+  const joins = {
+    sessionTimeoutMs: 600_000,
+    rebalanceTimeoutMs: 600_000,
+    protocolType: 'p',
+    protocols,
+    ...more,
+  };
+  return answerTo(
+    world,
+    world.coordinator.joinGroup(newJoinGroupRequest(joins), world.client(apiVersion, clientId)),
+  );
+}
+
+/** Each makes one group, which takes 8 KB or more. */
+const GREEDY: Record<string, (world: CoordinatorWorld, groupId: string) => Promise<{ errorCode: number }>> = {
+  'ids that are given out': (world, groupId) => classicJoin(world, 4, LONG, { groupId }),
+  'names of clients': (world, groupId) => classicJoin(world, 3, LONG, { groupId }),
+  'assignments of a leader': async (world, groupId) => {
+    const { memberId, generationId } = await classicJoin(world, 3, 'c', { groupId });
+    const assignments = [{ memberId, assignment: new Uint8Array(30_000) }];
+    const request = newSyncGroupRequest({ groupId, memberId, generationId, assignments });
+    return answerTo(world, world.coordinator.syncGroup(request, world.client(3)));
+  },
+  'protocol types that stay': async (world, groupId) => {
+    const joined = await classicJoin(world, 3, 'c', { groupId, protocolType: LONG });
+    const request = newLeaveGroupRequest({ groupId, memberId: joined.memberId });
+    await answerTo(world, world.coordinator.leaveGroup(request, world.client(1)));
+    return joined;
+  },
+  'partitions of consumers': (world, groupId) =>
+    consumerBeat(world, groupId, { subscribedTopicNames: ['wide'] }),
+  'what consumers say later': async (world, groupId) => {
+    const { memberEpoch } = await consumerBeat(world, groupId, { subscribedTopicNames: [] });
+    return consumerBeat(world, groupId, { memberEpoch, rackId: LONG });
+  },
+  'partitions of share groups that were left': async (world, groupId) => {
+    const joined = await shareBeat(world, groupId, { subscribedTopicNames: ['wide'] });
+    await shareBeat(world, groupId, { memberEpoch: -1 });
+    return joined;
+  },
+  'names of share groups': (world, groupId) =>
+    shareBeat(world, groupId + LONG, { subscribedTopicNames: ['none'] }),
+  topologies: (world, groupId) => streamsBeat(world, groupId, LONG.slice(0, 5_000), 'orders'),
+  'tasks that are assigned later': async (world, groupId) => {
+    await streamsBeat(world, groupId, 's', 'wide');
+    await world.advance(3_000);
+    return streamsBeat(world, groupId, 's', 'wide');
+  },
+};
+
+for (const [what, makeGroup] of Object.entries(GREEDY))
+  test(`small requests, one group after the other, come to an end: ${what}`, async () => {
+    const limits = { maxMembersBytes: 80_000, maxStoredBytes: 80_000 };
+    const world = await CoordinatorWorld.start({ ...limits, initialRebalanceDelayMs: 0 });
+    world.topics.set('wide', { id: 'AAAAAAAAAAAAAAAAAAAAAw', partitions: 300 });
+    const refused: boolean[] = [];
+    for (let i = 0; i < 14; i++)
+      refused.push((await makeGroup(world, `g${i}`)).errorCode === ErrorCode.GROUP_MAX_SIZE_REACHED);
+    assert.deepEqual([refused[0], refused.at(-1)], [false, true]);
+    assert.deepEqual(world.errors, []);
+  });

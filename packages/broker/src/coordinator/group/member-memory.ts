@@ -3,12 +3,15 @@
 //
 // Members stay as long as they say, so all of them together have a limit. Beyond it whoever asks for more than an equal share is turned away, and ordinary
 // members still come in: what that adds grows with the logarithm of their number.
+//
+// Must stay true: room is asked for what a decision would add, not for what its request has: a heartbeat of 100 bytes may be given 10,000 partitions.
+import type { ClassicGroup } from './classic-group.ts';
 import type { MemberProtocol } from './classic-member.ts';
 
 const MEMBER_BYTES = 1500;
 const PROTOCOL_BYTES = 400;
 /** An id that was given out to somebody who has not come back with it. */
-export const PENDING_MEMBER_BYTES = 300;
+const PENDING_MEMBER_BYTES = 300;
 
 export function protocolBytes(protocols: readonly MemberProtocol[]): number {
   let bytes = protocols.length * PROTOCOL_BYTES;
@@ -19,8 +22,27 @@ export function protocolBytes(protocols: readonly MemberProtocol[]): number {
 export function memberBytes(member: {
   readonly protocols: readonly MemberProtocol[];
   readonly assignment?: Uint8Array;
+  readonly memberId?: string;
+  readonly groupInstanceId?: string | null;
+  readonly clientId?: string;
 }): number {
-  return MEMBER_BYTES + protocolBytes(member.protocols) + (member.assignment?.byteLength ?? 0);
+  const { memberId, groupInstanceId, clientId, protocols, assignment } = member;
+  const names = (memberId?.length ?? 0) + (groupInstanceId?.length ?? 0) + (clientId?.length ?? 0);
+  return MEMBER_BYTES + names + protocolBytes(protocols) + (assignment?.byteLength ?? 0);
+}
+
+const KNOWN_PENDING = new WeakMap<object, number>();
+
+/** Each begins with what its client calls itself. */
+function pendingBytes(memberIds: ReadonlySet<string>): number {
+  if (memberIds.size === 0) return 0;
+  let bytes = KNOWN_PENDING.get(memberIds);
+  if (bytes === undefined) {
+    bytes = memberIds.size * PENDING_MEMBER_BYTES;
+    for (const { length } of memberIds) bytes += length;
+    KNOWN_PENDING.set(memberIds, bytes);
+  }
+  return bytes;
 }
 
 /** Members, and what they take. */
@@ -29,8 +51,34 @@ export interface MemberMemory {
   readonly bytes: number;
 }
 
-export function hasRoomFor(bytes: number, held: MemberMemory, maxBytes: number): boolean {
-  return held.bytes + bytes <= maxBytes || bytes <= maxBytes / (held.members + 1);
+export const NO_MEMBERS: MemberMemory = { members: 0, bytes: 0 };
+
+export function memoryOfClassic(group: ClassicGroup | undefined): MemberMemory {
+  if (group === undefined) return NO_MEMBERS;
+  const { members, pendingJoin, subscribedTopics } = group;
+  return {
+    members: members.size + pendingJoin.size,
+    bytes: members.bytes + pendingBytes(pendingJoin) + (subscribedTopics?.size ?? 0) * TEXT_BYTES,
+  };
+}
+
+/** What a decision would add. */
+export interface Growth {
+  readonly bytes: number;
+  /** What a member would have then, which is to be its share at most: many small steps lead no further than one. */
+  readonly ofMember: number;
+}
+
+export const NO_GROWTH: Growth = { bytes: 0, ofMember: 0 };
+
+/** Of one group. */
+export function growthOf(before: MemberMemory, after: MemberMemory): Growth {
+  const bytes = after.bytes - before.bytes;
+  return { bytes, ofMember: Math.max(bytes, after.bytes / Math.max(1, after.members)) };
+}
+
+export function hasRoomFor({ bytes, ofMember }: Growth, held: MemberMemory, maxBytes: number): boolean {
+  return held.bytes + bytes <= maxBytes || ofMember <= maxBytes / (held.members + 1);
 }
 
 const TEXT_BYTES = 60;

@@ -1,6 +1,11 @@
 // What members of groups of the newer kinds are refused with, whichever kind it is: texts are Kafka's.
 import { refused, type Refusal } from './consumer/consumer-answer.ts';
 
+export const NO_ROOM: Refusal = refused(
+  'GROUP_MAX_SIZE_REACHED',
+  'The coordinator has no room for more members.',
+);
+
 export const unknownMember = (groupId: string, memberId: string): Refusal =>
   refused('UNKNOWN_MEMBER_ID', `Member ${memberId} is not a member of group ${groupId}.`);
 

@@ -14,7 +14,7 @@ import type { LeaveGroupRequest, LeaveGroupResponse } from '@moldau/protocol/gen
 import { newSyncGroupResponse } from '@moldau/protocol/generated/sync-group.ts';
 import type { SyncGroupRequest, SyncGroupResponse } from '@moldau/protocol/generated/sync-group.ts';
 import type { DecisionContext } from '../coordinator-shard.ts';
-import { emptyGroup } from './classic-group.ts';
+import { emptyGroup, type ClassicGroup } from './classic-group.ts';
 import {
   decideClassicHeartbeat,
   decideClassicJoin,
@@ -31,7 +31,7 @@ import { heartbeat } from './heartbeat.ts';
 import type { HeartbeatRequest } from './heartbeat.ts';
 import { joinGroup } from './join-group.ts';
 import type { JoinRequest } from './join-group.ts';
-import { memberBytes } from './member-memory.ts';
+import { growthOf, memoryOfClassic } from './member-memory.ts';
 import { leaveGroup } from './leave-group.ts';
 import type { LeaveAnswer, LeavingMember } from './leave-group.ts';
 import { refusalOfNewGroup } from './offset-commit.ts';
@@ -81,13 +81,9 @@ export async function handleJoinGroup(
   };
   try {
     return joinResponse(
-      await shards.decide<JoinAnswer>(groupId, (state, context) => {
-        const before = state.group(groupId)?.members.get(memberId);
-        const more = memberBytes(request) - (before === undefined ? 0 : memberBytes(before));
-        return shards.hasRoomFor(more)
-          ? decideJoin(state, context, groupId, request)
-          : answered(context, { error: 'GROUP_MAX_SIZE_REACHED', memberId: '' } satisfies JoinAnswer);
-      }),
+      await shards.decide<JoinAnswer>(groupId, (state, context) =>
+        decideJoin(state, context, groupId, request),
+      ),
       client,
     );
   } catch (error) {
@@ -124,7 +120,18 @@ export function decideJoin(
   // A group of a newer kind that everyone has left goes on as a classic one.
   if (members !== undefined) transition.records.push(...members.tombstones());
   joinGroup(transition, request, existing === undefined);
-  return decisionOf(transition, group);
+  return hasRoom(state, group, transition.group)
+    ? decisionOf(transition, group)
+    : answered(context, { error: 'GROUP_MAX_SIZE_REACHED', memberId: '' } satisfies JoinAnswer);
+}
+
+/** A protocol type stays when all members have left. One of this length is within what any group is taken for. */
+const USUAL_PROTOCOL_TYPE = 100;
+
+function hasRoom(state: GroupState, before: ClassicGroup, after: ClassicGroup): boolean {
+  const length = after.protocolType === before.protocolType ? 0 : (after.protocolType?.length ?? 0);
+  if (length > USUAL_PROTOCOL_TYPE && length > state.room) return false;
+  return state.hasRoomFor(growthOf(memoryOfClassic(before), memoryOfClassic(after)));
 }
 
 function joinResponse(answer: JoinAnswer, { apiVersion }: ClientContext): JoinGroupResponse {
@@ -185,7 +192,9 @@ export function decideSync(
   if (group === undefined) return answered(context, { error: 'UNKNOWN_MEMBER_ID' } satisfies SyncAnswer);
   const transition = new GroupTransition(group, context, state.settings);
   syncGroup(transition, request);
-  return decisionOf(transition, group);
+  return hasRoom(state, group, transition.group)
+    ? decisionOf(transition, group)
+    : answered(context, { error: 'GROUP_MAX_SIZE_REACHED' } satisfies SyncAnswer);
 }
 
 const syncResponse = (answer: SyncAnswer): SyncGroupResponse =>

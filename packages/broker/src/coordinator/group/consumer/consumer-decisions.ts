@@ -6,6 +6,7 @@ import type { JoinAnswer } from '../group-answer.ts';
 import { decisionOf, type GroupDecision, type GroupState } from '../group-state.ts';
 import type { JoinRequest } from '../join-group.ts';
 import type { LeaveAnswer, LeavingMember } from '../leave-group.ts';
+import { NO_ROOM } from '../member-refusals.ts';
 import type { SyncRequest } from '../sync-group.ts';
 import { classicHeartbeat, classicJoin, classicSync } from './classic-members.ts';
 import { isRefusal, refused, type HeartbeatAnswer } from './consumer-answer.ts';
@@ -30,6 +31,7 @@ export function decideConsumerHeartbeat(
   const { version } = state.topics;
   const answered = heartbeat(found, request, !state.consumers.hasSeen(groupId, version));
   if ('error' in answered) return answer(context, answered);
+  if (!state.hasRoomFor(found.growth())) return answer(context, NO_ROOM);
   found.reply({ ...answered, heartbeatIntervalMs: untilNextBeat(state, context, groupId, answered) });
   return decided(found, { version, groupEpoch: found.epochs.groupEpoch });
 }
@@ -80,6 +82,7 @@ export function decideClassicJoin(
   const { version } = state.topics;
   const joined = classicJoin(transition, request, !state.consumers.hasSeen(group.groupId, version));
   if (joined.error !== undefined) return answer(context, joined);
+  if (!state.hasRoomFor(transition.growth())) return answer(context, { error: NO_ROOM.error, memberId: '' });
   // It took the place of the last member of the new protocol.
   const classic = downgrade(transition, new Set(), joined.memberId);
   if (classic !== undefined) return decisionOf(classic, undefined);

@@ -14,6 +14,7 @@
 // Must stay true: a partition has one owner at most: who has it assigned, or has been told to give it up and has not said that it did.
 import { UndoMap, type UndoLog } from '../../undo-log.ts';
 import { AWAY_EPOCH, isReconciledTo, type ConsumerMember } from './consumer-member.ts';
+import { consumerMemberBytes, partitionBytes, patternBytes } from './consumer-memory.ts';
 import {
   eachPartition,
   NO_PARTITIONS,
@@ -63,19 +64,20 @@ export class ConsumerGroup {
   /** Member ids by instance id. */
   readonly #instances = new Map<string, string>();
 
-  /** @param changed told of every change of a member, for sums over all of them */
-  constructor(
-    groupId: string,
-    undo: UndoLog,
-    changed?: (before: ConsumerMember | undefined, after: ConsumerMember | undefined) => void,
-  ) {
+  /** @param grown told of every change of its members and of what they take in memory, for sums over all groups */
+  constructor(groupId: string, undo: UndoLog, grown?: (members: number, bytes: number) => void) {
     this.groupId = groupId;
     this.members = new UndoMap(undo, (before, after) => {
       this.#index(before, after);
-      changed?.(before, after);
+      const members = (after === undefined ? 0 : 1) - (before === undefined ? 0 : 1);
+      grown?.(members, consumerMemberBytes(after) - consumerMemberBytes(before));
     });
-    this.targets = new UndoMap(undo);
-    this.patterns = new UndoMap(undo);
+    this.targets = new UndoMap(undo, (before, after) =>
+      grown?.(0, partitionBytes(after) - partitionBytes(before)),
+    );
+    this.patterns = new UndoMap(undo, (before, after) =>
+      grown?.(0, patternBytes(after) - patternBytes(before)),
+    );
     this.#epochs = new UndoMap(undo);
   }
 

@@ -1,24 +1,11 @@
 // All consumer groups of one partition of `__consumer_offsets`: what their records say, and what their members take in memory.
 import { UndoLog, UndoMap } from '../../undo-log.ts';
 import { ConsumerGroup } from './consumer-group.ts';
-import { newConsumerMember, type ConsumerMember } from './consumer-member.ts';
+import { newConsumerMember } from './consumer-member.ts';
 import type { ConsumerRecord } from './consumer-records.ts';
 import type { ConsumerGroupSettings } from './consumer-settings.ts';
-import { textBytes } from '../member-memory.ts';
-import { countPartitions, NO_PARTITIONS } from './member-partitions.ts';
+import { NO_PARTITIONS } from './member-partitions.ts';
 import { MemberTimers, type TimerStart } from './member-timers.ts';
-
-const MEMBER_BYTES = 2000;
-/** In two maps of what the member owns, and one of who owns it. */
-const PARTITION_BYTES = 120;
-
-export function consumerMemberBytes(member: ConsumerMember | undefined): number {
-  if (member === undefined) return 0;
-  let bytes = MEMBER_BYTES + textBytes(member);
-  for (const { name, metadata } of member.classic?.protocols ?? [])
-    bytes += name.length + metadata.byteLength;
-  return bytes + (countPartitions(member.assigned) + countPartitions(member.revoking)) * PARTITION_BYTES;
-}
 
 /** What changes of a consumer group without a record. */
 export interface ConsumerChange {
@@ -85,9 +72,9 @@ export class ConsumerGroups {
     }
     // What is left to be deleted of a group that is gone.
     if (record.value === undefined) return false;
-    group = new ConsumerGroup(groupId, this.#undo, (before, after) => {
-      this.#memberCount += (after === undefined ? 0 : 1) - (before === undefined ? 0 : 1);
-      this.#memberBytes += consumerMemberBytes(after) - consumerMemberBytes(before);
+    group = new ConsumerGroup(groupId, this.#undo, (members, bytes) => {
+      this.#memberCount += members;
+      this.#memberBytes += bytes;
     });
     this.#groups.set(groupId, group);
     applyTo(group, record);
@@ -139,7 +126,8 @@ export class ConsumerGroups {
 
   #delete(group: ConsumerGroup): void {
     this.#forget(group.groupId);
-    for (const memberId of group.members.keys()) group.members.delete(memberId);
+    for (const part of [group.members, group.targets, group.patterns])
+      for (const key of part.keys()) part.delete(key);
     this.#groups.delete(group.groupId);
   }
 }

@@ -25,9 +25,8 @@ import { unanswered } from '../../unanswered.ts';
 import type { TopicCatalog } from '../commit-partitions.ts';
 import { describeEach } from '../describe-each.ts';
 import type { GroupShards } from '../group-shards.ts';
-import { answered, type GroupState } from '../group-state.ts';
+import type { GroupState } from '../group-state.ts';
 import { newUuid } from '../member-id.ts';
-import { textBytes } from '../member-memory.ts';
 import type { ClientContext } from '../membership-requests.ts';
 import { isRefusal, refused, type HeartbeatAnswer, type Refusal } from './consumer-answer.ts';
 import { decideConsumerHeartbeat, decideConsumerLeave } from './consumer-decisions.ts';
@@ -71,27 +70,13 @@ export async function handleConsumerGroupHeartbeat(
       await shards.decide<HeartbeatAnswer>(groupId, (state, context) => {
         const memberId = message.memberId === '' ? newUuid(context.random) : message.memberId;
         const request = { ...requestOf(message, client), memberId, matched };
-        return shards.hasRoomFor(sizeOf(state, groupId, request))
-          ? decideConsumerHeartbeat(state, context, groupId, request)
-          : answered(
-              context,
-              refused('GROUP_MAX_SIZE_REACHED', 'The coordinator has no room for more members.'),
-            );
+        return decideConsumerHeartbeat(state, context, groupId, request);
       }),
     );
   } catch (error) {
     return heartbeatResponse(refused(unanswered(error), ''));
   }
 }
-
-/** What the request says of its member, in bytes; nothing if that is known. */
-function sizeOf(state: GroupState, groupId: string, request: ConsumerHeartbeat): number {
-  const isKnown = state.consumers.get(groupId)?.members.has(request.memberId) ?? false;
-  if (isKnown && request.subscribedTopics === undefined) return 0;
-  return NEW_MEMBER_BYTES + textBytes(request);
-}
-
-const NEW_MEMBER_BYTES = 2000;
 
 const requestOf = (
   message: ConsumerGroupHeartbeatRequest,

@@ -4,8 +4,10 @@ import type { CoordinatorRecord } from '../../coordinator-log.ts';
 import type { DecisionContext, Reply } from '../../coordinator-shard.ts';
 import type { TopicCatalog } from '../commit-partitions.ts';
 import type { GroupSettings } from '../group-settings.ts';
+import { NO_GROWTH, type Growth } from '../member-memory.ts';
 import type { ConsumerGroup, GroupEpochs, ResolvedPattern } from './consumer-group.ts';
 import { sameAssignment, sameIdentity, type ConsumerMember } from './consumer-member.ts';
+import { consumerMemberBytes, partitionBytes, patternBytes } from './consumer-memory.ts';
 import {
   assignmentRecord,
   epochRecord,
@@ -65,6 +67,26 @@ export class ConsumerTransition {
 
   get size(): number {
     return this.#size;
+  }
+
+  /** What the group would take more in memory. */
+  growth(): Growth {
+    if (this.records.length === 0) return NO_GROWTH;
+    const { members, targets, patterns } = this.before;
+    let bytes = 0;
+    let ofMember = 0;
+    const count = (before: number, after: number): void => {
+      bytes += after - before;
+      if (after > before) ofMember = Math.max(ofMember, after);
+    };
+    for (const id of new Set([...this.#members.keys(), ...this.#targets.keys()]))
+      count(
+        consumerMemberBytes(members.get(id)) + partitionBytes(targets.get(id)),
+        consumerMemberBytes(this.member(id)) + partitionBytes(this.target(id)),
+      );
+    for (const [pattern, resolved] of this.#patterns)
+      count(patternBytes(patterns.get(pattern)), patternBytes(resolved));
+    return { bytes, ofMember };
   }
 
   member(memberId: string): ConsumerMember | undefined {

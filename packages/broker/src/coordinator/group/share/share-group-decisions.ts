@@ -4,7 +4,7 @@ import { isRefusal, refused, type Refusal } from '../consumer/consumer-answer.ts
 import type { TimerStart } from '../consumer/member-timers.ts';
 import type { GroupChange, GroupDecision } from '../group-decision.ts';
 import type { GroupState } from '../group-state.ts';
-import { unknownMember } from '../member-refusals.ts';
+import { NO_ROOM, unknownMember } from '../member-refusals.ts';
 import {
   newShareGroup,
   withoutTopics,
@@ -80,6 +80,7 @@ export function decideShareHeartbeat(
   const after = isNew
     ? { ...joined.group, initializing: withTopics(joined.group.initializing, unbegun) }
     : joined.group;
+  if (!state.hasRoomFor(state.shares.growthTo(after))) return answer(context, NO_ROOM);
   const { heartbeatIntervalMs, sessionTimeoutMs } = state.settings.share.of(groupId);
   const { memberId, memberEpoch } = member;
   const place: SharePlace = {

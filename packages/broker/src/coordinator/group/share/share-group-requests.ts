@@ -26,7 +26,6 @@ import { isRefusal, refused, type Refusal } from '../consumer/consumer-answer.ts
 import { describeEach } from '../describe-each.ts';
 import type { GroupShards } from '../group-shards.ts';
 import { type GroupState } from '../group-state.ts';
-import { textBytes } from '../member-memory.ts';
 import type { ClientContext } from '../membership-requests.ts';
 import { stateOf, type SharedTopics, type ShareMember } from './share-group.ts';
 import {
@@ -60,8 +59,6 @@ export async function handleShareGroupHeartbeat(
         ? newShareGroupHeartbeatResponse({ memberId, memberEpoch })
         : failed(refusal.error, refusal.message);
     }
-    if (!shards.hasRoomFor(textBytes(message) + (memberEpoch === 0 ? NEW_MEMBER_BYTES : 0)))
-      return failed('GROUP_MAX_SIZE_REACHED', 'The coordinator has no room for more members.');
     const place = await placeOf(shards, states, groupId, {
       memberId,
       memberEpoch,
@@ -78,8 +75,6 @@ export async function handleShareGroupHeartbeat(
     return failed(unanswered(error), '');
   }
 }
-
-const NEW_MEMBER_BYTES = 2000;
 
 async function placeOf(
   shards: GroupShards,

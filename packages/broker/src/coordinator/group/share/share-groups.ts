@@ -1,5 +1,6 @@
 // All share groups of one partition of `__consumer_offsets`, and the settings that hold for them.
 import type { UndoLog } from '../../undo-log.ts';
+import { partitionBytes } from '../consumer/consumer-memory.ts';
 import type { TimerStart } from '../consumer/member-timers.ts';
 import { MemberGroups } from '../member-groups.ts';
 import { textBytes } from '../member-memory.ts';
@@ -28,13 +29,15 @@ const PARTITION_BYTES = 60;
 export type ShareGroups = MemberGroups<ShareMember, ShareGroup>;
 
 export const newShareGroups = (undo: UndoLog): ShareGroups =>
-  new MemberGroups(undo, SHARE_GROUP_FORMAT, ({ members, initialized, initializing }) => {
+  new MemberGroups(undo, SHARE_GROUP_FORMAT, ({ members, targets, initialized, initializing }) => {
     let partitions = 0;
     for (const topics of [initialized, initializing])
       for (const topic of topics.values()) partitions += topic.partitions.size;
-    let texts = 0;
-    for (const member of members.values()) texts += textBytes(member);
-    return members.size * MEMBER_BYTES + texts + partitions * PARTITION_BYTES;
+    let bytes = members.size * MEMBER_BYTES + partitions * PARTITION_BYTES;
+    for (const member of members.values())
+      bytes +=
+        textBytes(member) + partitionBytes(member.assigned) + partitionBytes(targets.get(member.memberId));
+    return bytes;
   });
 
 /** What runs for a member whose time is not known. */

@@ -5,7 +5,7 @@ import type { TimerStart } from '../consumer/member-timers.ts';
 import { answered, type GroupChange, type GroupDecision } from '../group-decision.ts';
 import { groupTombstone } from '../group-records.ts';
 import type { GroupState } from '../group-state.ts';
-import { unknownMember } from '../member-refusals.ts';
+import { NO_ROOM, unknownMember } from '../member-refusals.ts';
 import { configureTopology, type InternalTopic } from './configured-topology.ts';
 import { endpointsOf, type EndpointTasks } from './streams-endpoints.ts';
 import { newStreamsGroup, type StreamsGroup, type StreamsMember } from './streams-group.ts';
@@ -89,6 +89,7 @@ export function decideStreamsHeartbeat(
   );
   if (isRefusal(joined)) return answered(context, joined);
   const { group, member, isTold, statuses, topology } = joined;
+  if (!state.hasRoomFor(state.streams.growthTo(group))) return answered(context, NO_ROOM);
   const { memberId, memberEpoch, assigned } = member;
   const timers: TimerStart[] = [{ memberId, kind: 'session', timeoutMs: config.sessionTimeoutMs }];
   if (isFirst) timers.push({ memberId: GROUP, kind: 'delay', timeoutMs: delayMs, unlessRunning: true });
@@ -164,8 +165,11 @@ export function expireStreamsTimers(
   const { topology, members } = after;
   if (topology !== undefined && members.size > 0 && ended.some(({ kind }) => kind === 'delay')) {
     const configured = configureTopology(topology, state.topics);
-    if (!isRefusal(configured))
-      after = withTarget(after, configured, worldOf(state, context, groupId, false));
+    const assigned = isRefusal(configured)
+      ? after
+      : withTarget(after, configured, worldOf(state, context, groupId, false));
+    // Otherwise the next heartbeat asks again, and is told.
+    if (state.hasRoomFor(state.streams.growthTo(assigned))) after = assigned;
   }
   return { ...decided(context, before, after, [], true), replies: [] };
 }

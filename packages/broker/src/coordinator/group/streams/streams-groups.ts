@@ -1,7 +1,7 @@
 // All streams groups of one partition of `__consumer_offsets`, and the settings that hold for them.
 import type { StreamsGroupConfig } from '../../../settings/streams-group-config.ts';
 import type { UndoLog } from '../../undo-log.ts';
-import { countPartitions } from '../consumer/member-partitions.ts';
+import { partitionBytes } from '../consumer/consumer-memory.ts';
 import type { TimerStart } from '../consumer/member-timers.ts';
 import { MemberGroups } from '../member-groups.ts';
 import { textBytes } from '../member-memory.ts';
@@ -28,20 +28,19 @@ export const DEFAULT_STREAMS_SETTINGS: StreamsGroupSettings = {
   of: () => DEFAULTS_OF_GROUP,
 };
 
-export const STREAMS_MEMBER_BYTES = 2000;
-const TASK_BYTES = 60;
+const MEMBER_BYTES = 2000;
 
 export type StreamsGroups = MemberGroups<StreamsMember, StreamsGroup>;
 
 export const newStreamsGroups = (undo: UndoLog): StreamsGroups =>
   new MemberGroups(undo, STREAMS_GROUP_FORMAT, (group) => {
-    let tasks = 0;
-    let texts = 0;
+    let bytes = group.members.size * MEMBER_BYTES + topologyBytes(group);
     for (const member of group.members.values()) {
-      tasks += countPartitions(member.assigned);
-      texts += textBytes(member);
+      bytes += textBytes(member) + (member.userEndpoint?.host.length ?? 0);
+      for (const tasks of [member.assigned, member.revoking, group.targets.get(member.memberId)])
+        bytes += partitionBytes(tasks);
     }
-    return group.members.size * STREAMS_MEMBER_BYTES + texts + tasks * TASK_BYTES + topologyBytes(group);
+    return bytes;
   });
 
 /** A text in memory takes up to twice its bytes in a record, and each has an object around it. */

@@ -8,13 +8,10 @@ import {
 import { unanswered } from '../../unanswered.ts';
 import { isRefusal, refused, type Refusal } from '../consumer/consumer-answer.ts';
 import { LEAVE_EPOCH } from '../consumer/consumer-member.ts';
-import { answered } from '../group-decision.ts';
 import type { GroupShards } from '../group-shards.ts';
-import { textBytes } from '../member-memory.ts';
 import type { ClientContext } from '../membership-requests.ts';
 import type { InternalTopic } from './configured-topology.ts';
 import { decideStreamsHeartbeat, decideStreamsLeave, type StreamsPlace } from './streams-decisions.ts';
-import { STREAMS_MEMBER_BYTES } from './streams-groups.ts';
 import type { StreamsHeartbeat } from './streams-membership.ts';
 import { problemOfStreamsHeartbeat } from './streams-request-problem.ts';
 import { listTasks, readTasks } from './tasks.ts';
@@ -46,12 +43,7 @@ export async function handleStreamsGroupHeartbeat(
     }
     const request = requestOf(message, client);
     const place = await shards.decide<StreamsPlace | Refusal>(groupId, (state, context) =>
-      shards.hasRoomFor(textBytes(message) + (memberEpoch === 0 ? STREAMS_MEMBER_BYTES : 0))
-        ? decideStreamsHeartbeat(state, context, groupId, request)
-        : answered(
-            context,
-            refused('GROUP_MAX_SIZE_REACHED', 'The coordinator has no room for more members.'),
-          ),
+      decideStreamsHeartbeat(state, context, groupId, request),
     );
     return isRefusal(place) ? failed(place) : { response: responseOf(place), missing: place.missing };
   } catch (error) {
