@@ -1,7 +1,7 @@
 // OffsetCommit: where a group, or a consumer that only keeps its offsets here, has come to. A member may commit in its own generation; without any
 // (generation -1, an administrator or a consumer that assigns partitions to itself) only while the group is empty.
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
-import type { CoordinatorRecord } from '../coordinator-log.ts';
+import type { CoordinatorRecord, TransactionalProducer } from '../coordinator-log.ts';
 import type { DecisionContext } from '../coordinator-shard.ts';
 import { findMember } from './classic-group.ts';
 import type { ClassicGroup } from './classic-group.ts';
@@ -83,7 +83,11 @@ export function commitOffsets(
 export function storedOffsets(
   state: GroupState,
   context: DecisionContext,
-  { groupId, partitions }: Pick<CommitRequest, 'groupId' | 'partitions'>,
+  {
+    groupId,
+    partitions,
+    producer,
+  }: Pick<CommitRequest, 'groupId' | 'partitions'> & { readonly producer?: TransactionalProducer },
   retentionTimeMs: number,
 ): { readonly records: readonly CoordinatorRecord[]; readonly answer: CommitAnswer } {
   const records: CoordinatorRecord[] = [];
@@ -93,9 +97,15 @@ export function storedOffsets(
     if (metadata !== null && metadata.length > state.settings.offsetMetadataMaxBytes)
       return 'OFFSET_METADATA_TOO_LARGE';
     const offset = committedOffset(partition, retentionTimeMs, context.nowMs);
-    const more = offsetBytes(offset) - offsetBytes(state.offsets.get(groupId, topic, index));
-    // Who is known goes on, however full it is.
-    if (more > 0 && more > room) return 'POLICY_VIOLATION';
+    const committed = state.offsets.get(groupId, topic, index);
+    // What a transaction commits lies beside what is committed, and beside what others have pending.
+    const replaced =
+      producer === undefined ? committed : state.pending.get(producer.producerId, groupId, topic, index);
+    const more = offsetBytes(offset) - offsetBytes(replaced);
+    // Who is known goes on, however full it is: in one transaction at a time.
+    const isKnown = (): boolean =>
+      offsetBytes(offset) <= offsetBytes(committed) && !state.pending.has(groupId, topic, index);
+    if (more > 0 && more > room && !isKnown()) return 'POLICY_VIOLATION';
     room -= more;
     records.push(offsetRecord(groupId, topic, index, offset));
     return 'NONE';

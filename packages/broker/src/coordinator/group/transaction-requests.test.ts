@@ -8,15 +8,21 @@ import type { TransactionMarker } from '../../partition/transaction-marker.ts';
 import { CoordinatorAppendError } from '../coordinator-error.ts';
 import type { TransactionalProducer } from '../coordinator-log.ts';
 import { CoordinatorWorld } from './coordinator-world.ts';
+import type { GroupSettings } from './group-settings.ts';
 
 const PARTITION = 0;
 const ID = 'tx';
 
-async function begin() {
-  const world = await CoordinatorWorld.start();
+async function begin(settings: Partial<GroupSettings> = {}) {
+  const world = await CoordinatorWorld.start(settings);
   const producer = await world.transactions.init(ID);
   const errors: string[] = [];
-  const commit = (offset: number, apiVersion = 5, by: TransactionalProducer = producer): void => {
+  const commit = (
+    offset: number,
+    apiVersion = 5,
+    by: TransactionalProducer = producer,
+    transactionalId = ID,
+  ): void => {
     const partition = {
       partitionIndex: 0,
       committedOffset: offset,
@@ -25,7 +31,7 @@ async function begin() {
     };
     const request = newTxnOffsetCommitRequest({
       ...by,
-      transactionalId: ID,
+      transactionalId,
       groupId: 'g',
       topics: [{ name: 'orders', partitions: [partition] }],
     });
@@ -192,4 +198,19 @@ void test('neither an offset nor its group expires while a transaction has one p
   assert.equal(await fetch(), 'NONE 1', 'the aborted one leaves the one before');
   await world.advance(2 * world.settings.offsetsRetentionCheckIntervalMs);
   assert.equal(await fetch(), 'NONE -1', 'which expires now');
+});
+
+void test('where there is no room a known offset is committed by one transaction at a time: pending ones take memory too', async () => {
+  const { world, producer, commit, marker, seen } = await begin({ maxStoredBytes: 1_000 });
+  const commits = async (by: TransactionalProducer, transactionalId: string): Promise<string[]> => {
+    commit(7, 5, by, transactionalId);
+    await world.stage().quiet();
+    return seen();
+  };
+  assert.deepEqual(await commits(producer, ID), ['NONE']);
+  await world.durably(world.coordinator.completeTransaction(PARTITION, marker(true)));
+  const [second, third] = [await world.transactions.init('second'), await world.transactions.init('third')];
+  assert.deepEqual(await commits(second, 'second'), ['NONE']);
+  assert.deepEqual(await commits(second, 'second'), ['NONE']);
+  assert.deepEqual(await commits(third, 'third'), ['POLICY_VIOLATION']);
 });

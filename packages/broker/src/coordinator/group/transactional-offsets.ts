@@ -54,9 +54,13 @@ export class TransactionalOffsets {
   /** Whether any transaction has an offset of the partition pending. */
   has(groupId: string, topic: string, partition: number): boolean {
     for (const producerId of this.#producers.get(groupId)?.keys() ?? []) {
-      if (this.#open.get(producerId)?.offsets.get(groupId, topic, partition) !== undefined) return true;
+      if (this.get(producerId, groupId, topic, partition) !== undefined) return true;
     }
     return false;
+  }
+
+  get(producerId: number, groupId: string, topic: string, partition: number): CommittedOffset | undefined {
+    return this.#open.get(producerId)?.offsets.get(groupId, topic, partition);
   }
 
   set(
