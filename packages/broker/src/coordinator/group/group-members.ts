@@ -115,6 +115,13 @@ export class GroupMembers {
     return this.#next(changes, this.size - 1, recount(this.#counts, before, undefined));
   }
 
+  /** Not one after the other: each step would copy the instance ids and the protocols of all. */
+  withoutAll(memberIds: ReadonlySet<string>): GroupMembers {
+    const [first, second] = memberIds.values().filter((memberId) => this.has(memberId));
+    if (second === undefined) return first === undefined ? this : this.without(first);
+    return GroupMembers.of(this.values().filter(({ memberId }) => !memberIds.has(memberId)));
+  }
+
   map(change: (member: ClassicMember) => ClassicMember): GroupMembers {
     return GroupMembers.of(this.values().map(change));
   }

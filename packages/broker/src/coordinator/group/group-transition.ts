@@ -60,14 +60,13 @@ export class GroupTransition {
    * Takes members or pending ids out. Requests of theirs that still wait are answered UNKNOWN_MEMBER_ID, so that a client that lives joins again.
    */
   remove(memberIds: ReadonlySet<string>): void {
-    let { members } = this.#group;
     for (const memberId of memberIds) {
-      const member = members.get(memberId);
+      const member = this.#group.members.get(memberId);
       if (member === undefined) continue;
       this.replyToJoin(member, { error: 'UNKNOWN_MEMBER_ID', memberId: '' });
       this.replyToSync(member, { error: 'UNKNOWN_MEMBER_ID' });
-      members = members.without(memberId);
     }
+    const members = this.#group.members.withoutAll(memberIds);
     const { leaderId, pendingJoin, pendingSync } = this.#group;
     this.update({
       members,

@@ -160,15 +160,17 @@ export function removeAndRebalance(transition: GroupTransition, memberIds: Reado
  * @param endedSessions members and pending ids whose session has ended; a member that waits for its group is alive, unless it is new
  */
 export function expireDeadlines(transition: GroupTransition, endedSessions: Iterable<string>): void {
-  for (const memberId of endedSessions) {
-    const { members, pendingJoin, state } = transition.group;
+  const { members, pendingJoin, state } = transition.group;
+  const gone = [...endedSessions].filter((memberId) => {
     const member = members.get(memberId);
-    if (member === undefined ? !pendingJoin.has(memberId) : isWaiting(member)) continue;
-    transition.remove(new Set([memberId]));
+    return member === undefined ? pendingJoin.has(memberId) : !isWaiting(member);
+  });
+  if (gone.length > 0) {
+    transition.remove(new Set(gone));
     // Unlike a leave, a death ends an initial join phase early once all that are left have joined, as in Kafka.
     if (state === 'PreparingRebalance') {
       if (allMembersJoined(transition.group)) completeJoin(transition);
-    } else if (state !== 'Empty' && member !== undefined) prepareRebalance(transition);
+    } else if (state !== 'Empty' && transition.group.members !== members) prepareRebalance(transition);
   }
   expireJoinPhase(transition);
   expireSyncs(transition);

@@ -9,6 +9,8 @@ import { MemoryCoordinatorLog } from '../memory-coordinator-log.ts';
 import type { HeartbeatAnswer } from './consumer/consumer-answer.ts';
 import { decideConsumerHeartbeat } from './consumer/consumer-decisions.ts';
 import { heartbeatOf } from './consumer/heartbeat-fixture.ts';
+import { CoordinatorWorld } from './coordinator-world.ts';
+import { GroupMembers } from './group-members.ts';
 import { DEFAULT_GROUP_SETTINGS } from './group-settings.ts';
 import { GroupState, type GroupChange } from './group-state.ts';
 
@@ -85,4 +87,18 @@ test('a group whose records fit into no batch does not keep others from losing t
   assert.deepEqual([membersOf(long), errors.length], [5, 1]);
   clock.advance(10_000);
   assert.equal(errors.length, 1, 'it is not tried all the time');
+});
+
+test('static members of a classic group that fall silent together go in one step, not each with a copy of all others', async (t) => {
+  const world = await CoordinatorWorld.start({ initialRebalanceDelayMs: 0 });
+  for (let member = 0; member < 50; member++) void world.join({ groupInstanceId: `i${member}` });
+  await world.advance(1);
+  const steps = t.mock.method(GroupMembers.prototype, 'without');
+  await world.advance(10_000);
+  const described = world.coordinator.describeGroups(
+    { groups: ['g'], includeAuthorizedOperations: false },
+    world.client(5),
+  );
+  assert.equal((await world.durably(described)).groups[0]?.groupState, 'Empty');
+  assert.equal(steps.mock.callCount(), 0);
 });
