@@ -77,7 +77,7 @@ export interface CoordinatorState<Change> {
   nextDeadline(): number | undefined;
   /** What the earliest deadline that is due brings about. */
   expire(context: DecisionContext): Decision<Change>;
-  /** That cannot be stored, now or later: the deadline moves, so that it does not hold up all others. False: it cannot. */
+  /** That cannot be decided or stored, now or later: the deadline moves, so that it does not hold up all others. False: it cannot. */
   putOff?(context: DecisionContext): boolean;
 }
 
@@ -374,8 +374,8 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
       return true;
     } catch (error) {
       this.#options.onError(error);
-      const isTooLarge = error instanceof CoordinatorError && error.code === 'TOO_LARGE';
-      if (isTooLarge && this.#state.putOff?.(this.#context(id)) === true) return true;
+      const isOfLog = error instanceof CoordinatorError && error.code !== 'TOO_LARGE';
+      if (!isOfLog && this.#state.putOff?.(this.#context(id)) === true) return true;
       this.#notBefore = this.#options.clock.monotonic() + this.#options.retryDelayMs;
       return false;
     }

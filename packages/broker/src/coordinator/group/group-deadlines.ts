@@ -5,6 +5,7 @@
 // looked at again when the bound is reached, not with each of them.
 import { DeadlineQueue } from '../deadline-queue.ts';
 import type { ClassicGroup } from './classic-group.ts';
+import { PUT_OFF_MS } from './consumer/member-timers.ts';
 import type { SessionStart } from './group-transition.ts';
 
 export class GroupDeadlines {
@@ -64,6 +65,14 @@ export class GroupDeadlines {
     }
     this.startSessions(group.groupId, missing, nowMs);
     this.changed(group);
+  }
+
+  /** The group that is due is looked at again later, and others first. False: none is. */
+  putOff(nowMs: number): boolean {
+    const due = this.earliest();
+    if (due === undefined || due.atMs > nowMs) return false;
+    this.#queue.set(due.key, nowMs + PUT_OFF_MS);
+    return true;
   }
 
   forget(groupId: string): void {

@@ -273,9 +273,10 @@ export class GroupState implements CoordinatorState<GroupChange> {
     return next === Infinity ? undefined : next;
   }
 
-  /** Only groups of the newer kinds are stored in many records. */
+  /** In the order of `expire`. */
   putOff({ monotonicMs }: DecisionContext): boolean {
-    return [this.consumers, this.shares, this.streams].some(({ timers }) => timers.putOff(monotonicMs));
+    const kinds = [this.consumers.timers, this.shares.timers, this.streams.timers, this.#deadlines];
+    return kinds.some((timers) => timers.putOff(monotonicMs));
   }
 
   expire(context: DecisionContext): GroupDecision {

@@ -102,3 +102,14 @@ test('static members of a classic group that fall silent together go in one step
   assert.equal((await world.durably(described)).groups[0]?.groupState, 'Empty');
   assert.equal(steps.mock.callCount(), 0);
 });
+
+test('nor does a classic group of which no record can be made keep others from their rebalance', async () => {
+  const world = await CoordinatorWorld.start();
+  await world.durably(world.join({ groupId: 'bad' }));
+  void world.join({ groupId: 'bad', protocolType: 'x'.repeat(40_000) }, 3);
+  await world.advance(30_000);
+  let generationId = -1;
+  void world.join({ groupId: 'other' }, 3).then((joined) => ({ generationId } = joined));
+  await world.advance(world.settings.initialRebalanceDelayMs);
+  assert.deepEqual([generationId, world.errors.length], [1, 1]);
+});

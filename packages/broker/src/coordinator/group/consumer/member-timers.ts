@@ -98,6 +98,6 @@ export class MemberTimers {
 /** Members of a group whose time is over that are dealt with together: all that is stored of them has to fit into one batch. */
 const MOST_AT_ONCE = 500;
 /** Until a group is looked at again of which something could not be stored. */
-const PUT_OFF_MS = 60_000;
+export const PUT_OFF_MS = 60_000;
 
 const memberOf = (key: string): string => key.slice(key.indexOf(' ') + 1);
