@@ -173,3 +173,19 @@ test('the log is freed up to the oldest snapshot, and an idle group does not hol
   world.partitions = 10;
   assert.equal(await world.read(), 'INVALID_REQUEST', 'deleted with its topic');
 });
+
+test('gaps do not pile up from write to write: not beyond a snapshot, and not beyond the memory', async () => {
+  const gaps = (from: number, length: number) =>
+    Array.from({ length }, (_, i) => [from + 2 * i, from + 2 * i, 2, 1]);
+  for (const [maxStoredBytes, length] of [
+    [1e9, 25_000],
+    [5_000, 90],
+  ] as const) {
+    const world = new World({ maxStoredBytes });
+    await world.restart();
+    await world.initialize();
+    assert.equal(await world.write({ batches: gaps(1, length) }), 'NONE');
+    assert.equal(await world.write({ batches: gaps(100_000, length) }), 'COORDINATOR_NOT_AVAILABLE');
+    assert.equal(await world.write({ batches: [[1, 9, 2, 1]] }), 'NONE');
+  }
+});

@@ -81,7 +81,7 @@ export class ShareCoordinator {
   async write(request: WriteShareGroupStateRequest): Promise<WriteShareGroupStateResponse> {
     const results = await this.#each(request, ({ stateBatches, ...written }, id) =>
       this.#decide<ShareRefusal>(id, (state, context) =>
-        write(state, context, { ...written, ...id, batches: stateBatches }),
+        write(state, context, { ...written, ...id, batches: stateBatches }, this.#shards.hasRoom),
       ),
     );
     return { results };

@@ -78,7 +78,17 @@ export interface StateWrite extends SharePartitionId {
   readonly batches: readonly StoredBatch[];
 }
 
-export function write(state: ShareState, context: DecisionContext, written: StateWrite): ShareDecision {
+/** Of one partition, and of one write. A snapshot has to hold them, at 20 bytes each; a leader has one at most for each record in work. */
+const MAX_BATCHES = 40_000;
+/** So many a partition may have, however little memory there is. */
+const FEW_BATCHES = 100;
+
+export function write(
+  state: ShareState,
+  context: DecisionContext,
+  written: StateWrite,
+  hasRoom: boolean,
+): ShareDecision {
   const known = state.get(written);
   const problem = problemOf(state, known, written.leaderEpoch);
   if (problem !== undefined || known === undefined) return answer(context, problem);
@@ -87,7 +97,25 @@ export function write(state: ShareState, context: DecisionContext, written: Stat
       context,
       refused(ErrorCode.FENCED_STATE_EPOCH, 'The share partition was initialized again since.'),
     );
+  if (!fits(known, written, hasRoom ? MAX_BATCHES : FEW_BATCHES))
+    return answer(
+      context,
+      refused(
+        ErrorCode.COORDINATOR_NOT_AVAILABLE,
+        'There is no memory for more gaps in the share partition.',
+      ),
+    );
   return answer(context, NONE, [recordOf(state, context, known, written)]);
+}
+
+/** What takes no more than before always does. */
+function fits({ batches: known }: ShareEntry, { batches, startOffset }: StateWrite, most: number): boolean {
+  // Each may cut one that is known in two.
+  if (known.length + 2 * batches.length <= most) return true;
+  return (
+    batches.length <= MAX_BATCHES &&
+    layOver(known, batches, startOffset).length <= Math.max(most, known.length)
+  );
 }
 
 const UNKNOWN_PARTITION = refused(

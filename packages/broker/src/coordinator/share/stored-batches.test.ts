@@ -46,3 +46,20 @@ test('what is written is laid over what was known, record by record', () => {
     }),
   );
 });
+
+test('a batch is not looked at again for each that is written behind it', () => {
+  let looks = 0;
+  const batches = Array.from({ length: 1000 }, (_, i) => ({
+    get firstOffset() {
+      looks++;
+      return 2 * i;
+    },
+    lastOffset: 2 * i,
+    deliveryState: 2,
+    deliveryCount: 1,
+  }));
+  const [first, ...later] = batches;
+  const repeated = Array.from({ length: 1000 }, () => first!);
+  assert.equal(layOver(later, repeated, 0).length, 1000);
+  assert.ok(looks < 100_000, String(looks));
+});

@@ -22,10 +22,8 @@ export function layOver(
   newer: readonly StoredBatch[],
   startOffset: number,
 ): readonly StoredBatch[] {
-  let result = known;
-  for (const batch of newer) result = withBatch(result, batch);
   const batches: StoredBatch[] = [];
-  for (const batch of result) {
+  for (const batch of merged(known, flattened(newer))) {
     if (batch.lastOffset < startOffset) continue;
     const firstOffset = Math.max(batch.firstOffset, startOffset);
     const last = batches.at(-1);
@@ -41,16 +39,27 @@ const isContinued = (last: StoredBatch, next: StoredBatch): boolean =>
   last.deliveryState === next.deliveryState &&
   last.deliveryCount === next.deliveryCount;
 
-function withBatch(known: readonly StoredBatch[], batch: StoredBatch): readonly StoredBatch[] {
-  const last = known.at(-1);
-  if (last === undefined || last.lastOffset < batch.firstOffset) return [...known, batch];
-  const before: StoredBatch[] = [];
-  const after: StoredBatch[] = [];
-  for (const old of known) {
-    if (old.firstOffset < batch.firstOffset)
-      before.push({ ...old, lastOffset: Math.min(old.lastOffset, batch.firstOffset - 1) });
-    if (old.lastOffset > batch.lastOffset)
-      after.push({ ...old, firstOffset: Math.max(old.firstOffset, batch.lastOffset + 1) });
+/** By offset, each over those before it. Half by half: one after the other would take the square of their number. */
+function flattened(batches: readonly StoredBatch[]): readonly StoredBatch[] {
+  if (batches.length <= 1) return batches;
+  const half = batches.length >>> 1;
+  return merged(flattened(batches.slice(0, half)), flattened(batches.slice(half)));
+}
+
+/** Both are by offset, and so is what comes of them. */
+function merged(under: readonly StoredBatch[], over: readonly StoredBatch[]): readonly StoredBatch[] {
+  const result: StoredBatch[] = [];
+  let at = 0;
+  let old = under[0];
+  for (const batch of over) {
+    for (; old !== undefined && old.lastOffset < batch.firstOffset; old = under[++at]) result.push(old);
+    if (old !== undefined && old.firstOffset < batch.firstOffset)
+      result.push({ ...old, lastOffset: batch.firstOffset - 1 });
+    result.push(batch);
+    while (old !== undefined && old.lastOffset <= batch.lastOffset) old = under[++at];
+    if (old !== undefined && old.firstOffset <= batch.lastOffset)
+      old = { ...old, firstOffset: batch.lastOffset + 1 };
   }
-  return [...before, batch, ...after];
+  for (; old !== undefined; old = under[++at]) result.push(old);
+  return result;
 }
