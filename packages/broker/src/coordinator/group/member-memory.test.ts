@@ -146,3 +146,19 @@ for (const [what, makeGroup] of Object.entries(GREEDY))
     assert.deepEqual([refused[0], refused.at(-1)], [false, true]);
     assert.deepEqual(world.errors, []);
   });
+
+test('a group that was there gets through a rebalance when a flood of small members has taken all memory', async () => {
+  const world = await CoordinatorWorld.start({ maxMembersBytes: 80_000, initialRebalanceDelayMs: 0 });
+  const groupId = 'bystander';
+  const { memberId } = await classicJoin(world, 3, 'c', { groupId });
+  let flood = 0;
+  while ((await classicJoin(world, 3, 'c', { groupId: `g${flood}` })).errorCode === ErrorCode.NONE)
+    flood += 1;
+  const protocols = [{ name: 'range', metadata: new Uint8Array(500) }];
+  const { errorCode, generationId } = await classicJoin(world, 3, 'c', { groupId, memberId, protocols });
+  assert.equal(errorCode, ErrorCode.NONE);
+  const assignments = [{ memberId, assignment: new Uint8Array(500) }];
+  const request = newSyncGroupRequest({ groupId, memberId, generationId, assignments });
+  const synced = await answerTo(world, world.coordinator.syncGroup(request, world.client(3)));
+  assert.equal(synced.errorCode, ErrorCode.NONE);
+});

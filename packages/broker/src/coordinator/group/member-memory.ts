@@ -67,18 +67,29 @@ export interface Growth {
   readonly bytes: number;
   /** What a member would have then, which is to be its share at most: many small steps lead no further than one. */
   readonly ofMember: number;
+  /** It lets somebody in. */
+  readonly admits: boolean;
 }
 
-export const NO_GROWTH: Growth = { bytes: 0, ofMember: 0 };
+export const NO_GROWTH: Growth = { bytes: 0, ofMember: 0, admits: false };
 
 /** Of one group. */
 export function growthOf(before: MemberMemory, after: MemberMemory): Growth {
   const bytes = after.bytes - before.bytes;
-  return { bytes, ofMember: Math.max(bytes, after.bytes / Math.max(1, after.members)) };
+  const ofMember = Math.max(bytes, after.bytes / Math.max(1, after.members));
+  return { bytes, ofMember, admits: after.members > before.members };
 }
 
-export function hasRoomFor({ bytes, ofMember }: Growth, held: MemberMemory, maxBytes: number): boolean {
-  return held.bytes + bytes <= maxBytes || ofMember <= maxBytes / (held.members + 1);
+/** A flood of new members brings an equal share down to the least that a member takes. Those that were there must get through a rebalance all the same. */
+const SHARES_OF_KNOWN = 4;
+
+export function hasRoomFor(
+  { bytes, ofMember, admits }: Growth,
+  held: MemberMemory,
+  maxBytes: number,
+): boolean {
+  const share = maxBytes / (held.members + 1);
+  return held.bytes + bytes <= maxBytes || ofMember <= (admits ? share : SHARES_OF_KNOWN * share);
 }
 
 const TEXT_BYTES = 60;

@@ -131,7 +131,9 @@ const USUAL_PROTOCOL_TYPE = 100;
 function hasRoom(state: GroupState, before: ClassicGroup, after: ClassicGroup): boolean {
   const length = after.protocolType === before.protocolType ? 0 : (after.protocolType?.length ?? 0);
   if (length > USUAL_PROTOCOL_TYPE && length > state.room) return false;
-  return state.hasRoomFor(growthOf(memoryOfClassic(before), memoryOfClassic(after)));
+  const growth = growthOf(memoryOfClassic(before), memoryOfClassic(after));
+  // Who comes back with the id that he was given is new still.
+  return state.hasRoomFor({ ...growth, admits: growth.admits || after.members.size > before.members.size });
 }
 
 function joinResponse(answer: JoinAnswer, { apiVersion }: ClientContext): JoinGroupResponse {

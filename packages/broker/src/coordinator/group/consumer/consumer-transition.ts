@@ -86,7 +86,7 @@ export class ConsumerTransition {
       );
     for (const [pattern, resolved] of this.#patterns)
       count(patternBytes(patterns.get(pattern)), patternBytes(resolved));
-    return { bytes, ofMember };
+    return { bytes, ofMember, admits: this.#size > members.size };
   }
 
   member(memberId: string): ConsumerMember | undefined {
