@@ -15,8 +15,16 @@ const MAX_EXPANDED = 200_000;
 /** Size times length of a text, about 30 ms. A longer text does not match. */
 const MAX_WORK = 100_000;
 
-/** Undefined: it is none, or too large. @param flags of RE2JS */
-export function boundedPattern(expression: string, flags?: number): BoundedPattern | undefined {
+/**
+ * Undefined: it is none, or too large.
+ * @param flags of RE2JS
+ * @param isKept for longer than a request: it then does without the automaton that makes it quick, which grows with what it sees, to 8 MB
+ */
+export function boundedPattern(
+  expression: string,
+  flags?: number,
+  isKept = false,
+): BoundedPattern | undefined {
   if (expression.length > MAX_LENGTH) return undefined;
   let repeats = 1;
   for (const [, least, most] of expression.matchAll(/\{(\d+),?(\d*)\}/g)) repeats += Number(most || least);
@@ -26,7 +34,9 @@ export function boundedPattern(expression: string, flags?: number): BoundedPatte
     const compiled = RE2JS.compile(expression, flags);
     const size = compiled.programSize();
     if (size > MAX_SIZE) return undefined;
-    return { matches: (text) => text.length * size <= MAX_WORK && compiled.matches(text) };
+    const matches = (text: string): boolean =>
+      isKept ? compiled.matcher(text).matches() : compiled.matches(text);
+    return { matches: (text) => text.length * size <= MAX_WORK && matches(text) };
   } catch {
     return undefined;
   }

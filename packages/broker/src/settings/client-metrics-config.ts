@@ -69,6 +69,8 @@ export function defaultPushIntervalMs(): number {
 export class ClientMetricsSubscriptions {
   readonly #image: () => MetadataImage;
   #configs: ReadonlyMap<string, ConfigOverrides> | undefined;
+  /** A change of one compiles the patterns of no other. */
+  readonly #known = new WeakMap<ConfigOverrides, ClientMetricsSubscription>();
   #current: readonly ClientMetricsSubscription[] = [];
 
   /** @param image the one of now */
@@ -80,7 +82,11 @@ export class ClientMetricsSubscriptions {
     const { clientMetricsConfigs } = this.#image();
     if (clientMetricsConfigs !== this.#configs) {
       this.#configs = clientMetricsConfigs;
-      this.#current = [...clientMetricsConfigs.values()].map(clientMetricsSubscription);
+      this.#current = [...clientMetricsConfigs.values()].map((configs) => {
+        const subscription = this.#known.get(configs) ?? clientMetricsSubscription(configs);
+        this.#known.set(configs, subscription);
+        return subscription;
+      });
     }
     return this.#current;
   }
@@ -99,6 +105,6 @@ function parsePattern(text: string): readonly [ClientSelector, TextPattern] | un
   if (known === undefined || expression === undefined || expression === '' || more.length > 0) {
     return undefined;
   }
-  const pattern = boundedPattern(expression, RE2JS.DOTALL);
+  const pattern = boundedPattern(expression, RE2JS.DOTALL, true);
   return pattern === undefined ? undefined : [known, pattern];
 }

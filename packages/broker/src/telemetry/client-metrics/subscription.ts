@@ -64,10 +64,13 @@ export function clientTask(
   return { subscriptionId: crc32c(Buffer.from(asked)) | 0, metrics, pushIntervalMs };
 }
 
+/** What is longer matches nothing: the patterns of all subscriptions are tried on it. */
+const MAX_MATCHED_LENGTH = 512;
+
 function matches(client: ClientIdentity, match: ReadonlyMap<ClientSelector, TextPattern>): boolean {
   for (const [selector, pattern] of match) {
     const value = client[selector];
-    if (value === undefined || !pattern.matches(value)) return false;
+    if (value === undefined || value.length > MAX_MATCHED_LENGTH || !pattern.matches(value)) return false;
   }
   return true;
 }

@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { RE2JS } from 're2js';
+import { applyChange, emptyImage } from '../image/apply-change.ts';
+import type { MetadataImage } from '../image/image.ts';
+import { clientTask, type ClientIdentity } from '../telemetry/client-metrics/subscription.ts';
+import { ClientMetricsSubscriptions } from './client-metrics-config.ts';
+
+const subscribed = (image: MetadataImage, name: string): MetadataImage =>
+  applyChange(image, {
+    kind: 'configs-changed',
+    resource: 'client-metrics',
+    name,
+    configs: { metrics: '*', match: 'client_id=.*a.{20}' },
+  });
+
+test('a new subscription compiles the patterns of no other', () => {
+  let image = subscribed(emptyImage(), 'first');
+  const subscriptions = new ClientMetricsSubscriptions(() => image);
+  const [first] = subscriptions.current;
+  image = subscribed(image, 'second');
+  assert.equal(subscriptions.current[0], first);
+});
+
+test('a pattern keeps nothing of the names that it has seen, and does not look at endless ones', (t) => {
+  const compile = t.mock.method(RE2JS, 'compile');
+  const { current } = new ClientMetricsSubscriptions(() => subscribed(emptyImage(), 'first'));
+  const asked = (id: string) => clientTask({ client_id: id } as ClientIdentity, current, 1000).metrics;
+  assert.deepEqual([asked('a'.repeat(512)), asked('b'.repeat(512))], [['*'], []]);
+  assert.equal(compile.mock.calls.at(-1)?.result?.re2().lazyDFA, null);
+  assert.deepEqual(asked('a'.repeat(513)), []);
+});
