@@ -387,3 +387,41 @@ it('refuses a change of more settings than a resource can have, whatever they ar
     errorMessage: 'A change can name 1000 settings of a resource, not 1001.',
   });
 });
+
+describe('settings of what need not exist have an end', () => {
+  const cases: readonly [Kind, string, string, number][] = [
+    ['GROUP', 'share.isolation.level', 'read_committed', 100_000],
+    ['CLIENT_METRICS', 'interval.ms', '1000', 1_000],
+    ['CLIENT_METRICS', 'metrics', Array.from({ length: 100 }, (_, index) => `m${index}`).join(), 10],
+    ['CLIENT_METRICS', 'metrics', 'm'.repeat(30_000), 3],
+    ['CLIENT_METRICS', 'match', 'client_id=a{99}', 20],
+    ['CLIENT_METRICS', 'match', String.raw`client_id=\pL+`, 20],
+  ];
+  for (const [kind, name, value, most] of cases)
+    it(`${kind} ${name}=${value.slice(0, 20)}`, () => {
+      const resource = kind === 'GROUP' ? 'group' : 'client-metrics';
+      const nearlyFull = applyChanges(
+        start,
+        Array.from({ length: most - 1 }, (_, index) => ({
+          kind: 'configs-changed',
+          resource,
+          name: `${index}`,
+          configs: { [name]: value },
+        })),
+      );
+      const resourceType = ConfigResourceType[kind];
+      const { changes, answer } = alterConfigs(
+        nearlyFull,
+        ['last', 'more'].map((resourceName) => ({ resourceType, resourceName, configs: [{ name, value }] })),
+        { settings, brokerId: 0, mode: 'incremental', validateOnly: false },
+      );
+      assert.deepEqual(
+        answer.map(({ errorCode }) => errorCode),
+        [ErrorCode.NONE, ErrorCode.POLICY_VIOLATION],
+      );
+      const full = applyChanges(nearlyFull, changes);
+      assert.equal(alter(full, kind, '0', 'SET', name, value).outcome.errorCode, ErrorCode.NONE);
+      const { image } = alter(full, kind, '0', 'DELETE', name, null);
+      assert.equal(alter(image, kind, 'more', 'SET', name, value).outcome.errorCode, ErrorCode.NONE);
+    });
+});

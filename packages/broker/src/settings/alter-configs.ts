@@ -18,6 +18,7 @@ import { brokerConfigProblem } from './broker-config-rules.ts';
 import type { BrokerSettings } from './broker-settings.ts';
 import { clientMetricsProblem } from './client-metrics-config.ts';
 import { configResourceOf } from './config-resource.ts';
+import { ConfigRoom } from './config-room.ts';
 import { groupConfigProblems } from './group-config.ts';
 import { refusal, SUCCESS, type Outcome } from './outcome.ts';
 import { brokerLayers } from './resolve-config.ts';
@@ -49,13 +50,14 @@ export function alterConfigs(
   const changes: MetadataChange[] = [];
   const key = ({ resourceType, resourceName }: AlteredResource): string => `${resourceType}/${resourceName}`;
   const times = Map.groupBy(resources, key);
+  const room = new ConfigRoom(image);
   const answer = resources.map((resource): AlteredOutcome => {
     const { resourceType, resourceName } = resource;
     const named = { resourceType, resourceName };
     if ((times.get(key(resource)) as unknown[]).length > 1) {
       return { ...named, ...refusal(ErrorCode.INVALID_REQUEST, 'Each resource must appear at most once.') };
     }
-    const decided = alterResource(image, resource, context);
+    const decided = alterResource(image, resource, context, room);
     if ('errorCode' in decided) {
       return { ...named, ...decided };
     }
@@ -81,6 +83,7 @@ function alterResource(
   image: MetadataImage,
   altered: AlteredResource,
   context: AlterContext,
+  room: ConfigRoom,
 ): Altered | Outcome {
   const resource = configResourceOf(altered.resourceType);
   if (resource === undefined) {
@@ -95,7 +98,8 @@ function alterResource(
   if ('errorCode' in next) {
     return next;
   }
-  const invalid = validate(image, resource, altered.resourceName, next, context);
+  const invalid =
+    room.take(resource, current, next) ?? validate(image, resource, altered.resourceName, next, context);
   return invalid ?? { resource, configs: difference(current, next) };
 }
 
@@ -150,11 +154,11 @@ function operated(
         );
       }
       const before = (current.get(name) ?? definition.default ?? '').split(',').filter((item) => item !== '');
-      const items = (value as string).split(',');
+      const items = new Set((value as string).split(','));
       const after =
         configOperation === AlterOperation.APPEND
           ? [...new Set([...before, ...items])]
-          : before.filter((item) => !items.includes(item));
+          : before.filter((item) => !items.has(item));
       next.set(name, after.join(','));
     }
   }

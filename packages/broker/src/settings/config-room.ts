@@ -1,0 +1,86 @@
+// Room for the settings of what need not exist to have some: groups, and subscriptions to client metrics. Anybody can make up names for them, and what
+// they take as stored says little: 50 bytes of a group are 300 in memory, and all subscriptions are looked at for each client that asks.
+//
+// Must stay true: a change that adds nothing is never refused, so what was there before a limit can be changed and removed.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import type { ConfigResource } from '../image/change.ts';
+import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
+import { refusal, type Outcome } from './outcome.ts';
+
+interface Limit {
+  readonly resource: ConfigResource;
+  readonly what: string;
+  readonly most: number;
+  readonly of: (configs: ConfigOverrides) => number;
+  readonly used: (image: MetadataImage) => number;
+}
+
+/** A pattern with a number of repetitions, or a class of Unicode, is that much work however short it is. */
+const LARGE_PATTERN = 250;
+
+const patternSteps = (pattern: string): number =>
+  Math.max(pattern.length, /\{|\\p/i.test(pattern) ? LARGE_PATTERN : 0);
+
+const listOf = (configs: ConfigOverrides, name: string): string[] => configs.get(name)?.split(',') ?? [];
+const exists = (configs: ConfigOverrides): number => Math.min(1, configs.size);
+
+const ofSubscriptions = (what: string, most: number, of: Limit['of']): Limit => ({
+  resource: 'client-metrics',
+  what,
+  most,
+  of,
+  used: (image) => image.clientMetricsConfigs.values().reduce((sum, configs) => sum + of(configs), 0),
+});
+
+const LIMITS: readonly Limit[] = [
+  {
+    resource: 'group',
+    what: 'groups with settings of their own',
+    most: 100_000,
+    of: exists,
+    used: (image) => image.groupConfigs.size,
+  },
+  ofSubscriptions('subscriptions to client metrics', 1_000, exists),
+  ofSubscriptions(
+    'names of metrics in all subscriptions',
+    1_000,
+    (configs) => listOf(configs, 'metrics').length,
+  ),
+  ofSubscriptions(
+    'characters of metrics in all subscriptions',
+    100_000,
+    (configs) => configs.get('metrics')?.length ?? 0,
+  ),
+  ofSubscriptions('steps of patterns in all subscriptions', 5_000, (configs) =>
+    listOf(configs, 'match').reduce((sum, pattern) => sum + patternSteps(pattern), 0),
+  ),
+];
+
+/** For the changes of one decision. */
+export class ConfigRoom {
+  readonly #image: MetadataImage;
+  readonly #used = new Map<Limit, number>();
+
+  constructor(image: MetadataImage) {
+    this.#image = image;
+  }
+
+  /** Takes what the change adds, or refuses it. To be asked before the settings are checked, which compiles their patterns. */
+  take(resource: ConfigResource, current: ConfigOverrides, next: ConfigOverrides): Outcome | undefined {
+    const taken: [Limit, number][] = [];
+    for (const limit of LIMITS) {
+      const more = limit.resource === resource ? limit.of(next) - limit.of(current) : 0;
+      if (more <= 0) continue;
+      const used = this.#used.get(limit) ?? limit.used(this.#image);
+      this.#used.set(limit, used);
+      if (used + more > limit.most)
+        return refusal(
+          ErrorCode.POLICY_VIOLATION,
+          `There would be ${used + more} ${limit.what}, and there may be ${limit.most}.`,
+        );
+      taken.push([limit, used + more]);
+    }
+    for (const [limit, used] of taken) this.#used.set(limit, used);
+    return undefined;
+  }
+}
