@@ -18,6 +18,8 @@ export interface CommittedOffset {
 }
 
 const OFFSET_BYTES = 250;
+/** The table of the partitions of one topic in one group. */
+const TOPIC_BYTES = 300;
 
 /** What an offset takes in memory, as an estimate. */
 export const offsetBytes = (offset: { readonly metadata: string } | undefined): number =>
@@ -52,7 +54,7 @@ export class CommittedOffsets {
     let topics = this.#groups.get(groupId);
     if (topics === undefined) this.#groups.set(groupId, (topics = new UndoMap(this.#undo)));
     let partitions = topics.get(topic);
-    if (partitions === undefined) topics.set(topic, (partitions = this.#newPartitions()));
+    if (partitions === undefined) topics.set(topic, (partitions = this.#newPartitions(topic)));
     partitions.set(partition, offset);
   }
 
@@ -65,12 +67,17 @@ export class CommittedOffsets {
     if (topics.size === 0) this.#groups.delete(groupId);
   }
 
-  #newPartitions(): ByPartition {
-    return new UndoMap(this.#undo, (before, after) => {
-      const more = offsetBytes(after) - offsetBytes(before);
+  #newPartitions(topic: string): ByPartition {
+    const partitions: ByPartition = new UndoMap(this.#undo, (before, after) => {
+      let more = offsetBytes(after) - offsetBytes(before);
+      // The table comes with its first offset and goes with its last; this is told before either.
+      if (partitions.size === 0 && after !== undefined) more += TOPIC_BYTES + topic.length;
+      if (partitions.size === 1 && before !== undefined && after === undefined)
+        more -= TOPIC_BYTES + topic.length;
       this.#bytes += more;
       this.#grown(more);
     });
+    return partitions;
   }
 
   /** Whether the group has any. */

@@ -19,19 +19,27 @@ interface OpenTransaction {
   readonly offsets: CommittedOffsets;
 }
 
+/** What a transaction takes beside its offsets. */
+const TRANSACTION_BYTES = 300;
+/** Its table of one group, and its place among the producers of that. */
+const GROUP_BYTES = 400;
+
+const bytesOf = (open: OpenTransaction | undefined): number =>
+  open === undefined ? 0 : TRANSACTION_BYTES + open.offsets.bytes;
+
 export class TransactionalOffsets {
   readonly #undo: UndoLog;
   /** By producer id. */
   readonly #open: UndoMap<number, OpenTransaction>;
-  /** By group: the producers that have offsets of it pending. */
-  readonly #producers: UndoMap<string, UndoMap<number, true>>;
+  /** By group: the producers that have offsets of it pending, each with the id of the group: it may be long, and all share one text. */
+  readonly #producers: UndoMap<string, UndoMap<number, string>>;
 
   #bytes = 0;
 
   constructor(undo: UndoLog) {
     this.#undo = undo;
     this.#open = new UndoMap(undo, (before, after) => {
-      this.#bytes += (after?.offsets.bytes ?? 0) - (before?.offsets.bytes ?? 0);
+      this.#bytes += bytesOf(after) - bytesOf(before);
     });
     this.#producers = new UndoMap(undo);
   }
@@ -76,10 +84,11 @@ export class TransactionalOffsets {
       open = { producerEpoch, offsets: open?.offsets ?? this.#newOffsets() };
       this.#open.set(producerId, open);
     }
-    open.offsets.set(groupId, topic, partition, offset);
     let producers = this.#producers.get(groupId);
-    if (producers === undefined) this.#producers.set(groupId, (producers = new UndoMap(this.#undo)));
-    if (!producers.has(producerId)) producers.set(producerId, true);
+    if (producers === undefined) this.#producers.set(groupId, (producers = this.#newProducers()));
+    const [sharedId = groupId] = producers.values();
+    if (!producers.has(producerId)) producers.set(producerId, sharedId);
+    open.offsets.set(sharedId, topic, partition, offset);
   }
 
   /** Deletes what any transaction has pending for the partition. */
@@ -118,6 +127,12 @@ export class TransactionalOffsets {
   #newOffsets(): CommittedOffsets {
     return new CommittedOffsets(this.#undo, (more) => {
       this.#bytes += more;
+    });
+  }
+
+  #newProducers(): UndoMap<number, string> {
+    return new UndoMap(this.#undo, (before, after) => {
+      this.#bytes += (after === undefined ? 0 : GROUP_BYTES) - (before === undefined ? 0 : GROUP_BYTES);
     });
   }
 
