@@ -412,7 +412,7 @@ void test('when ids take all the memory there is for them, unused ones are forgo
 });
 
 void test('partitions of transactions have an end too', async () => {
-  const { t } = await open({ maxStoredBytes: 600 });
+  const { t } = await open({ maxStoredBytes: 800 });
   await t.init('a');
   await t.add('a', ['orders-0']);
   await t.add('a', ['orders-1', 'orders-2', 'payments-0', 'payments-1', 'payments-2']);

@@ -2,12 +2,15 @@
 import type { Transaction } from './transaction.ts';
 
 const TRANSACTION_BYTES = 600;
+/** The set of the partitions of one topic. */
+const TOPIC_BYTES = 240;
 const PARTITION_BYTES = 30;
 
 /** What an id takes in memory, as an estimate. */
 export function transactionBytes(transaction: Transaction | undefined): number {
   if (transaction === undefined) return 0;
   let bytes = TRANSACTION_BYTES + transaction.transactionalId.length;
-  for (const partitions of transaction.partitions.values()) bytes += partitions.size * PARTITION_BYTES;
+  for (const [topic, partitions] of transaction.partitions)
+    bytes += TOPIC_BYTES + topic.length + partitions.size * PARTITION_BYTES;
   return bytes;
 }
