@@ -9,37 +9,38 @@ export interface EndpointTasks {
   readonly standbyPartitions: { topic: string; partitions: number[] }[];
 }
 
-export const endpointsOf = (group: StreamsGroup, configured: ConfiguredTopology): EndpointTasks[] =>
-  [...group.members.values()].flatMap((member) => {
-    const { userEndpoint } = member;
-    return userEndpoint === null
-      ? []
-      : [
-          {
-            userEndpoint,
-            activePartitions: partitionsRead(group, configured, member, 'active'),
-            standbyPartitions: partitionsRead(group, configured, member, 'standby'),
-          },
-        ];
-  });
+export function endpointsOf(group: StreamsGroup, configured: ConfiguredTopology): EndpointTasks[] {
+  const members = [...group.members.values()].filter(({ userEndpoint }) => userEndpoint !== null);
+  if (members.length === 0) return [];
+  const topicsRead = new Map(
+    group.topology?.subtopologies.map(({ subtopologyId, sourceTopics, repartitionSourceTopics }) => [
+      subtopologyId,
+      [...new Set([...sourceTopics, ...repartitionSourceTopics.map(({ name }) => name)])],
+    ]),
+  );
+  return members.map((member) => ({
+    userEndpoint: member.userEndpoint as Endpoint,
+    activePartitions: partitionsRead(topicsRead, configured, member, 'active'),
+    standbyPartitions: partitionsRead(topicsRead, configured, member, 'standby'),
+  }));
+}
 
+/** @param topicsRead by subtopology */
 function partitionsRead(
-  { topology }: StreamsGroup,
+  topicsRead: ReadonlyMap<string, readonly string[]>,
   { partitions }: ConfiguredTopology,
   { assigned }: StreamsMember,
   wanted: TaskRole,
 ): { topic: string; partitions: number[] }[] {
   return [...assigned].flatMap(([key, tasks]) => {
     const { role, subtopologyId } = readTaskKey(key);
-    const part = topology?.subtopologies.find((one) => one.subtopologyId === subtopologyId);
-    if (role !== wanted || part === undefined) return [];
-    const topics = [...part.sourceTopics, ...part.repartitionSourceTopics.map(({ name }) => name)];
-    return topics.map((topic) => ({
-      topic,
+    if (role !== wanted) return [];
+    const inOrder = [...tasks.keys()].toSorted((a, b) => a - b);
+    return (topicsRead.get(subtopologyId) ?? []).map((topic) => {
       // Smaller topics have nothing for the last tasks.
-      partitions: [...tasks.keys()]
-        .filter((task) => task < (partitions.get(topic) ?? 0))
-        .toSorted((a, b) => a - b),
-    }));
+      const count = partitions.get(topic) ?? 0;
+      const end = inOrder.findIndex((task) => task >= count);
+      return { topic, partitions: inOrder.slice(0, end < 0 ? undefined : end) };
+    });
   });
 }
