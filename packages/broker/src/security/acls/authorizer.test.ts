@@ -131,3 +131,18 @@ test('the index decides as a look at every rule does', () => {
     ),
   );
 });
+
+test('somewhere: not every denial is looked at for every allowance', () => {
+  let looks = 0;
+  const names = Array.from({ length: 200 }, (_, index) => `topic-${index}`);
+  const denials = names.map((name) => ({
+    ...aclOf({ permissionType: PermissionType.DENY }),
+    get resourceName() {
+      looks += 1;
+      return name;
+    },
+  }));
+  const rules = authorizer([...names.map((resourceName) => aclOf({ resourceName })), ...denials]);
+  assert.equal(rules.mayDoSomewhere(ALICE, READ, TOPIC), false);
+  assert.ok(looks < 20 * names.length, `${looks} looks`);
+});

@@ -132,17 +132,23 @@ export class Authorizer {
    */
   mayDoSomewhere(subject: Subject, operation: number, resourceType: number): boolean {
     if (this.#rules.superUsers.has(subject.principal)) return true;
-    const denied: AclBinding[] = [];
+    // Of the denials that name the same, one says all.
+    const denied = new Map<string, AclBinding>();
     const allowed: AclBinding[] = [];
     for (const acl of this.#byType.get(resourceType)?.all() ?? []) {
       if (!concerns(acl, subject)) continue;
       if (acl.permissionType === PermissionType.DENY) {
-        if (acl.operation === operation || acl.operation === AclOperation.ALL) denied.push(acl);
+        if (acl.operation === operation || acl.operation === AclOperation.ALL)
+          denied.set(`${acl.patternType} ${acl.resourceName}`, acl);
       } else if (allows(acl, operation)) allowed.push(acl);
     }
-    if (denied.some(isForEverything)) return false;
+    if (denied.values().some(isForEverything)) return false;
     if (this.#rules.allowEveryoneIfNoAclFound) return true;
-    return allowed.some((acl) => !denied.some((denial) => covers(denial, acl)));
+    const denials = new RulesOfType();
+    for (const denial of denied.values()) denials.add(denial);
+    return allowed.some(
+      (acl) => ![...denials.naming(acl.resourceName)].some((denial) => covers(denial, acl)),
+    );
   }
 }
 
