@@ -6,6 +6,7 @@ import { newJoinGroupRequest } from '@moldau/protocol/generated/join-group.ts';
 import { newLeaveGroupRequest } from '@moldau/protocol/generated/leave-group.ts';
 import { newShareGroupHeartbeatRequest } from '@moldau/protocol/generated/share-group-heartbeat.ts';
 import {
+  newCopartitionGroup,
   newStreamsGroupHeartbeatRequest,
   newSubtopology,
 } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
@@ -70,7 +71,13 @@ async function shareBeat(world: CoordinatorWorld, groupId: string, more: object)
   return answerTo(world, world.coordinator.shareGroupHeartbeat(request, world.client(1)));
 }
 
-async function streamsBeat(world: CoordinatorWorld, groupId: string, subtopologyId: string, topic: string) {
+async function streamsBeat(
+  world: CoordinatorWorld,
+  groupId: string,
+  subtopologyId: string,
+  topic: string,
+  more: object = {},
+) {
   const request = newStreamsGroupHeartbeatRequest({
     groupId,
     memberId: 'm',
@@ -78,7 +85,10 @@ async function streamsBeat(world: CoordinatorWorld, groupId: string, subtopology
     activeTasks: [],
     standbyTasks: [],
     warmupTasks: [],
-    topology: { epoch: 0, subtopologies: [newSubtopology({ subtopologyId, sourceTopics: [topic] })] },
+    topology: {
+      epoch: 0,
+      subtopologies: [newSubtopology({ subtopologyId, sourceTopics: [topic], ...more })],
+    },
   });
   return (await answerTo(world, world.coordinator.streamsGroupHeartbeat(request, world.client(0)))).response;
 }
@@ -128,6 +138,10 @@ const GREEDY: Record<string, (world: CoordinatorWorld, groupId: string) => Promi
   'names of share groups': (world, groupId) =>
     shareBeat(world, groupId + LONG, { subscribedTopicNames: ['none'] }),
   topologies: (world, groupId) => streamsBeat(world, groupId, LONG.slice(0, 5_000), 'orders'),
+  'empty lists in topologies': (world, groupId) =>
+    streamsBeat(world, groupId, 's', 'orders', {
+      copartitionGroups: Array.from({ length: 60 }, () => newCopartitionGroup()),
+    }),
   'tasks that are assigned later': async (world, groupId) => {
     await streamsBeat(world, groupId, 's', 'wide');
     await world.advance(3_000);

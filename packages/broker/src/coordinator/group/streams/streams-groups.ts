@@ -45,14 +45,29 @@ export const newStreamsGroups = (undo: UndoLog): StreamsGroups =>
 
 /** A text in memory takes up to twice its bytes in a record, and each has an object around it. */
 const EXPANSION = 4;
+/** An object with its lists, which may be three bytes in a record. */
+const OBJECT_BYTES = 200;
 const SIZES = new WeakMap<Topology, number>();
 
 function topologyBytes(group: StreamsGroup): number {
   const { topology } = group;
   if (topology === undefined) return 0;
   let bytes = SIZES.get(topology);
-  if (bytes === undefined) SIZES.set(topology, (bytes = topologyPart.write(group).byteLength * EXPANSION));
+  if (bytes === undefined) {
+    bytes = topologyPart.write(group).byteLength * EXPANSION + objectsOf(topology) * OBJECT_BYTES;
+    SIZES.set(topology, bytes);
+  }
   return bytes;
+}
+
+function objectsOf({ subtopologies }: Topology): number {
+  let objects = subtopologies.length;
+  for (const { copartitionGroups, repartitionSourceTopics, stateChangelogTopics } of subtopologies) {
+    objects += copartitionGroups.length;
+    for (const { topicConfigs } of [...repartitionSourceTopics, ...stateChangelogTopics])
+      objects += 1 + topicConfigs.length;
+  }
+  return objects;
 }
 
 /** What runs for a member whose times are not known. */
