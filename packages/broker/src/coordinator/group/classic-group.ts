@@ -23,6 +23,7 @@ import type { ClassicMember, MemberProtocol } from './classic-member.ts';
 import { GroupMembers } from './group-members.ts';
 
 export type { ClassicMember, MemberProtocol } from './classic-member.ts';
+import type { PackedNames } from './packed-names.ts';
 
 export type ClassicGroupState = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable';
 
@@ -60,7 +61,7 @@ export interface ClassicGroup {
   /** When members in `pendingSync` are removed, monotonic milliseconds. */
   readonly syncDeadlineMs: number | undefined;
   /** The topics that the members of a `consumer` group subscribe to; undefined when unknown. */
-  readonly subscribedTopics: ReadonlySet<string> | undefined;
+  readonly subscribedTopics: PackedNames | undefined;
 }
 
 export const NO_ASSIGNMENT: Uint8Array = new Uint8Array(0);

@@ -6,6 +6,7 @@
 // Members may send anything here: bytes that are not a subscription mean that the topics are unknown.
 import { memberMetadata } from './classic-group.ts';
 import type { ClassicGroup } from './classic-group.ts';
+import { PackedNames } from './packed-names.ts';
 
 /** The protocol type of consumers. */
 export const CONSUMER_PROTOCOL_TYPE = 'consumer';
@@ -36,17 +37,17 @@ export function subscribedTopicsOf(metadata: Uint8Array): string[] | undefined {
 }
 
 /** The topics that any member subscribes to under the group's protocol; undefined when the group is not of consumers or a member's cannot be read. */
-export function subscribedTopics(group: ClassicGroup): ReadonlySet<string> | undefined {
+export function subscribedTopics(group: ClassicGroup): PackedNames | undefined {
   if (group.protocolType !== CONSUMER_PROTOCOL_TYPE) return undefined;
   const topics = new Set<string>();
-  if (group.members.size === 0) return topics;
+  if (group.members.size === 0) return new PackedNames(topics);
   if (group.protocolName === null) return undefined;
   for (const member of group.members.values()) {
     const own = subscribedTopicsOf(memberMetadata(member, group.protocolName));
     if (own === undefined) return undefined;
     for (const topic of own) topics.add(topic);
   }
-  return topics;
+  return new PackedNames(topics);
 }
 
 /** Whether offsets of the topic are in use. Where the subscriptions of a consumer group are unknown, any may be. */

@@ -176,3 +176,17 @@ test('a group that was there gets through a rebalance when a flood of small memb
   const synced = await answerTo(world, world.coordinator.syncGroup(request, world.client(3)));
   assert.equal(synced.errorCode, ErrorCode.NONE);
 });
+
+test('what a timer makes of a subscription takes little more than room was asked for', async () => {
+  const world = await CoordinatorWorld.start({ maxMembersBytes: 100_000, initialRebalanceDelayMs: 3_000 });
+  const names = Array.from({ length: 2_000 }, (_, index) => `\0\x03${index.toString(36).padStart(3)}`);
+  const metadata = Buffer.concat([Uint8Array.of(0, 0, 0, 0, 0x07, 0xd0), Buffer.from(names.join(''))]);
+  const join = async (groupId: string, more: object): Promise<number> => {
+    const joined = classicJoin(world, 3, 'c', { groupId, protocolType: 'consumer', ...more });
+    await world.advance(3_000);
+    return (await joined).errorCode;
+  };
+  assert.equal(await join('many', { protocols: [{ name: 'range', metadata }] }), ErrorCode.NONE);
+  const protocols = [{ name: 'range', metadata: new Uint8Array(55_000) }];
+  assert.equal(await join('next', { protocols }), ErrorCode.NONE);
+});

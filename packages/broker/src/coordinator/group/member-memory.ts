@@ -58,7 +58,7 @@ export function memoryOfClassic(group: ClassicGroup | undefined): MemberMemory {
   const { members, pendingJoin, subscribedTopics } = group;
   return {
     members: members.size + pendingJoin.size,
-    bytes: members.bytes + pendingBytes(pendingJoin) + (subscribedTopics?.size ?? 0) * TEXT_BYTES,
+    bytes: members.bytes + pendingBytes(pendingJoin) + (subscribedTopics?.bytes ?? 0),
   };
 }
 

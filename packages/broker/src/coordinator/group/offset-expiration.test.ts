@@ -8,6 +8,7 @@ import { offsetRecord, readGroupRecord } from './group-records.ts';
 import { DEFAULT_GROUP_SETTINGS } from './group-settings.ts';
 import { GroupState } from './group-state.ts';
 import { expireOffsets } from './offset-expiration.ts';
+import { PackedNames } from './packed-names.ts';
 
 const RETENTION_MS = DEFAULT_GROUP_SETTINGS.offsetsRetentionMs;
 const COMMITTED = 1_000;
@@ -35,7 +36,11 @@ function expiring(afterMs: number, group: Partial<ClassicGroup>, expireTimestamp
 }
 
 const ALL = ['orders', 'payments', 'group'];
-const stable = { state: 'Stable', protocolType: 'consumer', subscribedTopics: new Set(['orders']) } as const;
+const stable = {
+  state: 'Stable',
+  protocolType: 'consumer',
+  subscribedTopics: new PackedNames(new Set(['orders'])),
+} as const;
 
 void test('offsets of nobody expire by the time of the commit, and the group with them', () => {
   assert.deepEqual(expiring(RETENTION_MS - 1, {}), []);
@@ -46,7 +51,7 @@ void test('those of a group whose members have gone, by the time since when it i
   const emptied = {
     protocolType: 'consumer',
     stateTimestampMs: COMMITTED + 500,
-    subscribedTopics: new Set<string>(),
+    subscribedTopics: new PackedNames(new Set<string>()),
   };
   assert.deepEqual(expiring(RETENTION_MS, emptied), []);
   assert.deepEqual(expiring(RETENTION_MS + 500, emptied), ALL);
