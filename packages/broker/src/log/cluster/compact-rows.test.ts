@@ -96,3 +96,13 @@ describe('compaction in the cluster engine', () => {
     assert(compacted > SEEDS, 'most were compacted');
   });
 });
+
+it('max.compaction.lag.ms counts where it is less than the time between snapshots', async () => {
+  const world = new ClusterWorld();
+  const process = world.start();
+  const log = await process.lead(0, 0, { ...CONFIG, maxCompactionLagMs: 100 });
+  const writer = new KeyedWriter(log, process.witnesses[0]!);
+  for (const value of ['older', 'newer']) writer.write({ records: [['key', value]] });
+  await world.settle(2500);
+  assert.equal((await world.run(log.compact(world.scheduler.clock.now()))).compacted, true);
+});

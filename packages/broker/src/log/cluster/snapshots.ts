@@ -7,12 +7,14 @@
 import type { Clock, Timer } from '@moldau/runtime';
 
 import type { LeaderEpochs } from '../leader-epochs.ts';
+import type { LogConfig } from '../partition-log.ts';
 import type { AbortedTransactions } from './aborted-transactions.ts';
 import type { Sequencer, Snapshot } from './sequencer.ts';
 import type { SharedLogSettings } from './settings.ts';
 
 export interface SnapshotMember {
   readonly number: number;
+  readonly config: Pick<LogConfig, 'compacts' | 'maxCompactionLagMs'>;
   readonly endOffset: number;
   readonly durableEndOffset: number;
   readonly epochs: LeaderEpochs;
@@ -105,7 +107,10 @@ export class Snapshots {
     const { clock, settings } = this.#parts;
     const now = clock.monotonic();
     for (const [member, { bytes, sinceMs }] of this.#changed) {
-      const isMuch = bytes >= settings.snapshotBytes || now - sinceMs >= settings.snapshotIntervalMs;
+      // Only what lies below a snapshot is compacted.
+      const lagMs = member.config.compacts ? member.config.maxCompactionLagMs : Infinity;
+      const isMuch =
+        bytes >= settings.snapshotBytes || now - sinceMs >= Math.min(settings.snapshotIntervalMs, lagMs);
       if (member.gone) this.#changed.delete(member);
       else if (isMuch && bytes >= (this.#sizes.get(member) ?? 0)) this.#take(member);
     }
