@@ -15,7 +15,7 @@ import { LogError, type LogStore, type PartitionId, type SharedLogStore } from '
 import type { MetadataImage, PartitionImage, TopicImage } from '../image/image.ts';
 import type { MetadataStore } from '../metadata/metadata-store.ts';
 import { withDynamicConfigs, type BrokerSettings } from '../settings/broker-settings.ts';
-import { topicConfigOf, type TopicConfig } from '../settings/topic-config.ts';
+import { topicConfigOf, topicConfigsOf, type TopicConfig } from '../settings/topic-config.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import type { BatchPreparer } from './batch-preparer.ts';
 import { FollowedPartitions } from './followed-partitions.ts';
@@ -155,9 +155,10 @@ export class Partitions {
     }
     // What brokers have set is in force for every topic.
     const everywhere = image.brokerConfigs !== previous.brokerConfigs;
+    const configOf = topicConfigsOf(image, this.#options.settings);
     for (const name of everywhere ? image.topics.keys() : changed) {
       if (everywhere || image.topicConfigs.get(name) !== previous.topicConfigs.get(name))
-        this.#configure(image, name);
+        this.#configure(image, name, configOf);
     }
   }
 
@@ -227,7 +228,9 @@ export class Partitions {
       moved.map(({ index, leaderEpoch }) => this.#move(here, index, leaderEpoch, config)),
     );
     // Settings that changed while the logs were being opened.
-    if (this.#options.metadata.image !== image) this.#configure(this.#options.metadata.image, name);
+    const { metadata, settings } = this.#options;
+    if (metadata.image !== image)
+      this.#configure(metadata.image, name, topicConfigsOf(metadata.image, settings));
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
 
@@ -269,10 +272,10 @@ export class Partitions {
     }
   }
 
-  #configure(image: MetadataImage, name: string): void {
+  #configure(image: MetadataImage, name: string, configOf: (topic: string) => TopicConfig): void {
     const topic = this.#byName.get(name);
     if (topic === undefined || topic.id !== image.topics.get(name)?.id) return;
-    const config = topicConfigOf(image, this.#options.settings, name);
+    const config = configOf(name);
     for (const each of topic.opened) each?.partition.configure(config);
   }
 

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { applyChanges, emptyImage } from '../image/apply-change.ts';
 import type { MetadataChange } from '../image/change.ts';
 import { brokerSettingsFrom } from './broker-settings.ts';
-import { topicConfigOf } from './topic-config.ts';
+import { topicConfigOf, topicConfigsOf } from './topic-config.ts';
 
 const created: MetadataChange = {
   kind: 'topic-created',
@@ -34,6 +34,19 @@ describe('the settings of a topic', () => {
       image = applyChanges(image, change === undefined ? [] : [change]);
       assert.equal(topicConfigOf(image, settings, 't').log.retentionMs, expected);
     }
+  });
+
+  it('are worked out once for all topics that have set the same', () => {
+    const others = ['u', 'own'].map((name) => ({ ...created, name, id: name }));
+    const image = applyChanges(emptyImage(), [
+      created,
+      ...others,
+      set('topic', 'own', { 'retention.ms': '2' }),
+    ]);
+    const configOf = topicConfigsOf(image, brokerSettingsFrom('', []).settings);
+    assert.equal(configOf('t'), configOf('u'));
+    assert.equal(configOf('own').log.retentionMs, 2);
+    assert.equal(configOf('__consumer_offsets').log.compacts, true);
   });
 
   it('take the strongest of the units of time', () => {

@@ -43,6 +43,21 @@ export function topicConfigOf(
   return INTERNAL_TOPICS.has(topic) ? ownTopicConfig(config, topic !== SHARE_STATE_TOPIC) : config;
 }
 
+/** The same for many topics. Most have no settings of their own, or the same as others: what follows from those is worked out once. */
+export function topicConfigsOf(
+  image: MetadataImage,
+  settings: BrokerSettings,
+): (topic: string) => TopicConfig {
+  const known = new Map<string, TopicConfig>();
+  return (topic) => {
+    if (INTERNAL_TOPICS.has(topic)) return topicConfigOf(image, settings, topic);
+    const own = JSON.stringify([...(image.topicConfigs.get(topic) ?? [])]);
+    const config = known.get(own) ?? topicConfigOf(image, settings, topic);
+    known.set(own, config);
+    return config;
+  };
+}
+
 export function topicConfigFrom(
   overrides: ConfigOverrides | undefined,
   layers: readonly BrokerConfigLayer[],
