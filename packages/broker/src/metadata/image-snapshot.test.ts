@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { applyChanges, emptyImage } from '../image/apply-change.ts';
 import { DEFAULT_FEATURES } from '../image/features.ts';
-import { decodeSnapshot, encodeSnapshot } from './image-snapshot.ts';
+import { decodeSnapshot, encodeSnapshot, snapshotInPieces } from './image-snapshot.ts';
 
 describe('a snapshot of the image', () => {
   it('gives back all that is in the image', () => {
@@ -16,6 +16,21 @@ describe('a snapshot of the image', () => {
       },
     ]);
     assert.deepEqual(decodeSnapshot(encodeSnapshot(image)), image);
+  });
+
+  it('is made in small pieces, however large it is', () => {
+    const configs = { 'consumer.session.timeout.ms': '50000' };
+    const names = ['__proto__', ...Array.from({ length: 20_000 }, (_, index) => `그룹 ${index}`)];
+    const image = applyChanges(
+      emptyImage(),
+      names.map((name) => ({ kind: 'configs-changed', resource: 'group', name, configs })),
+    );
+    const pieces = [...snapshotInPieces(image)];
+    assert(pieces.length > 4 && pieces.every(({ length }) => length < 200_000));
+    assert.deepEqual(
+      new Map(decodeSnapshot(Buffer.concat(pieces)).groupConfigs),
+      new Map(image.groupConfigs),
+    );
   });
 
   it('keeps a feature out that was taken out', () => {

@@ -18,6 +18,7 @@ import type {
 import type { DelegationToken } from '../image/delegation-token.ts';
 import { scramKey, type ScramCredential } from '../image/scram-credential.ts';
 import { topicTotals } from '../image/topic-totals.ts';
+import { list, object, value, type Texts } from './lazy-json.ts';
 
 type PartitionRow = [
   leader: number,
@@ -68,29 +69,46 @@ interface SnapshotDocument {
 }
 
 export function encodeSnapshot(image: MetadataImage): Uint8Array {
-  const document: SnapshotDocument = {
-    version: image.version,
-    clusterId: image.clusterId,
-    nextProducerId: image.nextProducerId,
-    brokers: [...image.brokers.values()],
-    topics: [...image.topics.values()].map(topicRow),
-    configs: {
-      topic: configRows(image.topicConfigs),
-      broker: configRows(image.brokerConfigs),
-      group: configRows(image.groupConfigs),
-      clientMetrics: configRows(image.clientMetricsConfigs),
-    },
-    runs: image.runs,
-    features: Object.fromEntries(image.features),
-    acls: [...image.acls.values()],
-    scramCredentials: [...image.scramCredentials.values()],
-    delegationTokens: [...image.delegationTokens.values()],
-    clientQuotas: [...image.clientQuotas.values()].map(({ entity, values }) => ({
-      entity,
-      values: Object.fromEntries(values),
-    })),
+  return Buffer.concat([...snapshotInPieces(image)]);
+}
+
+/** To make so many characters takes about a millisecond. */
+const PIECE_LENGTH = 128 * 1024;
+
+/** The same bytes, each piece made when it is asked for: all at once may take half a second. */
+export function* snapshotInPieces(image: MetadataImage): Generator<Uint8Array> {
+  let piece = '';
+  for (const text of documentOf(image)) {
+    piece += text;
+    if (piece.length < PIECE_LENGTH) continue;
+    yield Buffer.from(piece);
+    piece = '';
+  }
+  yield Buffer.from(piece);
+}
+
+function documentOf(image: MetadataImage): Texts {
+  const quotas = image.clientQuotas.values();
+  const document: Record<keyof SnapshotDocument, Texts> = {
+    version: value(image.version),
+    clusterId: value(image.clusterId),
+    nextProducerId: value(image.nextProducerId),
+    brokers: list(image.brokers.values()),
+    topics: list(image.topics.values().map(topicRow)),
+    configs: object([
+      ['topic', configRows(image.topicConfigs)],
+      ['broker', configRows(image.brokerConfigs)],
+      ['group', configRows(image.groupConfigs)],
+      ['clientMetrics', configRows(image.clientMetricsConfigs)],
+    ]),
+    runs: value(image.runs),
+    features: value(Object.fromEntries(image.features)),
+    acls: list(image.acls.values()),
+    scramCredentials: list(image.scramCredentials.values()),
+    delegationTokens: list(image.delegationTokens.values()),
+    clientQuotas: list(quotas.map(({ entity, values }) => ({ entity, values: Object.fromEntries(values) }))),
   };
-  return Buffer.from(JSON.stringify(document));
+  return object(Object.entries(document));
 }
 
 /** @throws Error (AssertionError, SyntaxError) when the text is not a snapshot */
@@ -168,9 +186,8 @@ function partitionImage([leader, leaderEpoch, replicas, isr]: PartitionRow): Par
   return { leader, leaderEpoch, replicas, isr: isr ?? replicas };
 }
 
-function configRows(configs: ReadonlyMap<string, ConfigOverrides>): ConfigRows {
-  // Object.fromEntries defines properties, so a resource named __proto__ is kept as any other.
-  return Object.fromEntries([...configs].map(([name, overrides]) => [name, Object.fromEntries(overrides)]));
+function configRows(configs: ReadonlyMap<string, ConfigOverrides>): Texts {
+  return object(configs.entries().map(([name, own]) => [name, value(Object.fromEntries(own))] as const));
 }
 
 function configMap(rows: ConfigRows): ReadonlyMap<string, ConfigOverrides> {

@@ -49,6 +49,15 @@ describe('the files of the local metadata store', () => {
     assert.ok(!files.includes('00000000000000000000.metadata'));
     assert.deepEqual((await open(disk)).image, image);
   });
+
+  it('reads a snapshot that was written in many pieces', async () => {
+    const disk = await newDisk();
+    const store = await open(disk, { snapshotAfterBytes: 500 });
+    await Promise.all(Array.from({ length: 2000 }, (_, i) => createTopic(store, `${i}`.padStart(200, 't'))));
+    await store.close();
+    assert.equal((await disk.list(FOLDER)).length, 2);
+    assert.deepEqual(topicNames(await open(disk)), topicNames(store));
+  });
 });
 
 describe('the local metadata store on a failing disk', () => {

@@ -14,13 +14,15 @@ import type { MetadataChange } from '../../image/change.ts';
 import type { MetadataImage } from '../../image/image.ts';
 import { ImageDraft } from '../../image/apply-change.ts';
 import { MetadataError } from '../metadata-store.ts';
-import { decodeSnapshot, encodeSnapshot } from '../image-snapshot.ts';
+import { decodeSnapshot, snapshotInPieces } from '../image-snapshot.ts';
 import {
   FILE_HEADER_BYTES,
+  FRAME_HEADER_BYTES,
   decodeFileHeader,
   decodeFrame,
   encodeFileHeader,
   encodeFrame,
+  encodeFrameHeader,
   findFrame,
 } from './metadata-frame.ts';
 
@@ -171,13 +173,10 @@ export async function createMetadataFile(
   const path = `${folder}/${metadataFileName(image.version)}`;
   const aside = `${path}${ASIDE_SUFFIX}`;
   await disk.remove(aside);
-  const buffers = [
-    encodeFileHeader(image.version),
-    encodeFrame('snapshot', image.version, encodeSnapshot(image)),
-  ];
+  let end: number;
   const made = await disk.open(aside, { mode: 'create' });
   try {
-    await made.writeDurably(buffers, 0);
+    end = await writeSnapshot(made, image);
     await made.close();
   } catch (error) {
     await made.close().catch(() => undefined);
@@ -188,7 +187,24 @@ export async function createMetadataFile(
   await disk.rename(aside, path);
   await disk.syncDirectory(folder);
   const file = await disk.open(path, { mode: 'write' });
-  return { file, end: buffers.reduce((sum, buffer) => sum + buffer.length, 0) };
+  return { file, end };
+}
+
+/** Piece by piece, so that others have the event loop in between. Resolves to where it ends, once it is durable. */
+async function writeSnapshot(file: DiskFile, image: MetadataImage): Promise<number> {
+  const pieces: Uint8Array[] = [];
+  let end = FILE_HEADER_BYTES + FRAME_HEADER_BYTES;
+  for (const piece of snapshotInPieces(image)) {
+    await file.write([piece], end);
+    pieces.push(piece);
+    end += piece.length;
+  }
+  await file.write(
+    [encodeFileHeader(image.version), encodeFrameHeader('snapshot', image.version, pieces)],
+    0,
+  );
+  await file.sync();
+  return end;
 }
 
 function applyFrame(draft: ImageDraft, payload: Uint8Array): void {

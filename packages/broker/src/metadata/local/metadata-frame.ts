@@ -65,14 +65,27 @@ export function decodeFileHeader(
 }
 
 export function encodeFrame(kind: FrameKind, sequence: number, payload: Uint8Array): Uint8Array {
-  const frame = Buffer.alloc(FRAME_HEADER_BYTES + payload.length);
-  FRAME_MAGIC.copy(frame, 0);
-  frame.writeUInt32BE(payload.length, 8);
-  frame.writeUInt8(KINDS.indexOf(kind) + 1, 12);
-  frame.writeBigUInt64BE(BigInt(sequence), 16);
-  frame.set(payload, FRAME_HEADER_BYTES);
-  frame.writeUInt32BE(crc32c(frame.subarray(8)), 4);
-  return frame;
+  return Buffer.concat([encodeFrameHeader(kind, sequence, [payload]), payload]);
+}
+
+/** @param payload in pieces */
+export function encodeFrameHeader(
+  kind: FrameKind,
+  sequence: number,
+  payload: readonly Uint8Array[],
+): Uint8Array {
+  const header = Buffer.alloc(FRAME_HEADER_BYTES);
+  const length = payload.reduce((sum, piece) => sum + piece.length, 0);
+  FRAME_MAGIC.copy(header, 0);
+  header.writeUInt32BE(length, 8);
+  header.writeUInt8(KINDS.indexOf(kind) + 1, 12);
+  header.writeBigUInt64BE(BigInt(sequence), 16);
+  const checksum = payload.reduce(
+    (before, piece) => crc32c(piece, 0, piece.length, before),
+    crc32c(header, 8),
+  );
+  header.writeUInt32BE(checksum, 4);
+  return header;
 }
 
 /** The frame at `at`, or what is wrong there. */
