@@ -92,7 +92,7 @@ export class MutationQuota {
 
   /** How long the client is held back, in ms, from now. */
   get throttleMs(): number {
-    return this.#exceeded ? Math.max(0, Math.round((-this.#tokens() / this.#terms.rate) * 1000)) : 0;
+    return this.#exceeded ? Math.max(0, Math.ceil((-this.#tokens() / this.#terms.rate) * 1000)) : 0;
   }
 
   #tokens(): number {
