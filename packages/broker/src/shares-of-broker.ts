@@ -75,7 +75,7 @@ export function sharesOfBroker(options: SharesOptions): Shares {
   };
   const sessions: ShareSessions = new ShareSessions(
     { maxSessions: settings.share.maxSessions, maxPartitions: plan.fetches / 4 / TARGET_BYTES },
-    (session) => void release(session),
+    (session) => void (session.released = release(session)),
   );
   const release = async (session: ShareSession): Promise<void> => {
     const { groupId, memberId } = session;

@@ -34,6 +34,7 @@ export const shareAcknowledge = defineApi<ShareAcknowledgeRequest, ShareAcknowle
     const asked = await askedPartitions(services, context, request.topics);
     const acknowledged = await acknowledge(services, context, session, asked, mayRenew);
     if (shareSessionEpoch === FINAL_EPOCH) services.shares.sessions.end(session);
+    await session.released;
     return responseOf(services, context, acknowledged, recordLockDurationMs);
   },
 });

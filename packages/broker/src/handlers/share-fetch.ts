@@ -65,6 +65,7 @@ export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
       request.isRenewAck && config.renewsLocks,
     );
     if (epoch === FINAL_EPOCH) services.shares.sessions.end(session);
+    await session.released;
     const taken = await take(services, context, session, request, acknowledged);
     return responseOf(services, context, config.recordLockDurationMs, taken, acknowledged);
   },

@@ -35,6 +35,8 @@ export class ShareSession {
   epoch = 1;
   /** The member has closed it, or is gone. */
   ended = false;
+  /** From then on: resolves when others can get what it had. */
+  released: Promise<void> | undefined;
   forgetConnection: () => void = () => {};
 
   constructor(groupId: string, memberId: string) {
