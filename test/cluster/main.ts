@@ -79,7 +79,7 @@ async function run(options: Options): Promise<readonly string[]> {
     await strikeAll(trial, options, random);
     await trial.end();
     if (storage !== undefined) {
-      const { figures, violations } = await storage.orphans();
+      const { figures, violations } = await storage.orphans(!options.short);
       say(figures);
       trial.violations.push(...violations);
     }

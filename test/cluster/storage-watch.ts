@@ -20,10 +20,18 @@ const TABLES = `
   from pg_class join pg_namespace on pg_namespace.oid = relnamespace
   where relkind = 'r' and nspname not in ('pg_catalog', 'information_schema') order by relname`;
 
-/** What nothing needs is gone after so long at the latest. */
-const SWEPT_AFTER_S = 1500;
-const OBJECTS = `
-  select id, exists (select from batches where object_id = id), extract(epoch from now() - since) from objects`;
+const OBJECTS = `select id, exists (select from batches where object_id = id) from objects`;
+/** Sweepers leave an object alone for a minute, and one that was never committed for an hour. */
+const HOURS_PASS = `update objects set since = since - interval '2 hours'`;
+/** It takes two sweeps, and each process sweeps every 90 s at least. */
+const SWEPT_WITHIN_MS = 240_000;
+const SWEEP_LOOK_MS = 2_000;
+
+interface BucketObject {
+  readonly key: string;
+  /** Undefined: it has no row. */
+  readonly isNeeded: boolean | undefined;
+}
 
 export class StorageWatch {
   readonly #services: Services;
@@ -45,28 +53,49 @@ export class StorageWatch {
     return this.#table();
   }
 
-  /** What lies in the bucket though nothing needs it, and will not go: in words. */
-  async orphans(): Promise<{ readonly figures: string; readonly violations: readonly string[] }> {
+  /**
+   * What lies in the bucket though nothing needs it, and will not go: in words.
+   * @param awaitsSweep it is seen that the brokers take away each object that is not needed now
+   */
+  async orphans(
+    awaitsSweep: boolean,
+  ): Promise<{ readonly figures: string; readonly violations: readonly string[] }> {
+    const found = await this.#bucket();
+    const keys = (isNeeded: boolean | undefined): string[] =>
+      found.filter((object) => object.isNeeded === isNeeded).map(({ key }) => key);
+    const waiting = keys(false);
+    const left = awaitsSweep ? await this.#leftBySweepers(new Set(waiting)) : [];
+    const told = (some: readonly string[], what: string): string[] =>
+      some.length === 0 ? [] : [`${some.length} objects ${what}: ${some.slice(0, 5).join(', ')}`];
+    const end = awaitsSweep ? `; hours later ${left.length} of those are left` : '';
+    return {
+      figures: `${found.length} objects: ${keys(true).length} are needed, ${waiting.length} wait to be swept${end}`,
+      violations: [
+        ...told(keys(undefined), 'have no row'),
+        ...told(left, 'that no row needs were not swept'),
+      ],
+    };
+  }
+
+  async #leftBySweepers(waiting: ReadonlySet<string>): Promise<readonly string[]> {
+    const end = performance.now() + SWEPT_WITHIN_MS;
+    for (;;) {
+      await this.#services.query(HOURS_PASS);
+      await delay(SWEEP_LOOK_MS);
+      const left = (await this.#bucket()).filter(
+        ({ key, isNeeded }) => waiting.has(key) && isNeeded !== true,
+      );
+      if (left.length === 0 || performance.now() > end) return left.map(({ key }) => key);
+    }
+  }
+
+  async #bucket(): Promise<readonly BucketObject[]> {
     // First the bucket: an object has its row before it is written, and until after it is gone.
     // What says whose the bucket is stays.
     const objects = (await this.#services.objects()).filter(({ key }) => !key.startsWith('cluster/'));
     const rows = await this.#services.query(OBJECTS);
-    const known = new Map(
-      rows.map(([id = '', needed, age]) => [id, { needed: needed === 't', age: Number(age) }]),
-    );
-    const found = objects.map(({ key }) => ({ key, row: known.get(key.slice(key.lastIndexOf('/') + 1)) }));
-    const nobodys = found.filter(({ row }) => row === undefined).map(({ key }) => key);
-    const forgotten = found.filter(({ row }) => row?.needed === false && row.age > SWEPT_AFTER_S);
-    const needed = found.filter(({ row }) => row?.needed).length;
-    return {
-      figures: `${objects.length} objects: ${needed} are needed, ${objects.length - needed} wait to be swept`,
-      violations: [
-        ...(nobodys.length > 0
-          ? [`${nobodys.length} objects have no row: ${nobodys.slice(0, 5).join(', ')}`]
-          : []),
-        ...(forgotten.length > 0 ? [`${forgotten.length} objects that no row needs were not swept`] : []),
-      ],
-    };
+    const known = new Map(rows.map(([id = '', needed]) => [id, needed === 't']));
+    return objects.map(({ key }) => ({ key, isNeeded: known.get(key.slice(key.lastIndexOf('/') + 1)) }));
   }
 
   async #watch(): Promise<void> {
