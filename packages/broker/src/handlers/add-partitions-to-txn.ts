@@ -22,5 +22,8 @@ export const addPartitionsToTxn = defineApi<AddPartitionsToTxnRequest, AddPartit
     ],
     size: 100,
   },
-  handle: (services, context, request) => services.transactions.addPartitionsToTxn(request, context),
+  handle: (services, context, request) =>
+    services.transactions.addPartitionsToTxn(request, context, () =>
+      services.turns.pause(context.connection),
+    ),
 });

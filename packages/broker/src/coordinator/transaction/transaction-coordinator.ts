@@ -129,8 +129,9 @@ export class TransactionCoordinator {
   addPartitionsToTxn(
     request: AddPartitionsToTxnRequest,
     { apiVersion }: RequestVersion,
+    pause: () => Promise<void> | undefined = () => undefined,
   ): Promise<AddPartitionsToTxnResponse> {
-    return handleAddPartitionsToTxn(this.#requests, request, apiVersion);
+    return handleAddPartitionsToTxn(this.#requests, request, apiVersion, pause);
   }
 
   addOffsetsToTxn(

@@ -223,6 +223,7 @@ export async function handleAddPartitionsToTxn(
   requests: TransactionRequests,
   request: AddPartitionsToTxnRequest,
   apiVersion: number,
+  pause: () => Promise<void> | undefined,
 ): Promise<AddPartitionsToTxnResponse> {
   if (apiVersion < BROKERS_ADD_SINCE) {
     const partitions: PartitionsToAdd = {
@@ -231,37 +232,43 @@ export async function handleAddPartitionsToTxn(
       producerEpoch: request.v3AndBelowProducerEpoch,
       topics: request.v3AndBelowTopics,
     };
-    const resultsByTopicV3AndBelow = await addOrVerify(requests, partitions, false, apiVersion);
+    const resultsByTopicV3AndBelow = await addOrVerify(requests, partitions, false, apiVersion, pause);
     return newAddPartitionsToTxnResponse({ resultsByTopicV3AndBelow });
   }
   const resultsByTransaction = await Promise.all(
     request.transactions.map(async (transaction) => ({
       transactionalId: transaction.transactionalId,
-      topicResults: await addOrVerify(requests, transaction, transaction.verifyOnly, apiVersion),
+      topicResults: await addOrVerify(requests, transaction, transaction.verifyOnly, apiVersion, pause),
     })),
   );
   return newAddPartitionsToTxnResponse({ resultsByTransaction });
 }
+
+const RESULTS_BETWEEN_PAUSES = 256;
 
 async function addOrVerify(
   requests: TransactionRequests,
   partitions: PartitionsToAdd,
   verifyOnly: boolean,
   apiVersion: number,
+  pause: () => Promise<void> | undefined,
 ): Promise<AddPartitionsToTxnTopicResult[]> {
   const { topics } = partitions;
-  const results = (errorOf: VerifiedPartitions): AddPartitionsToTxnTopicResult[] =>
-    topics.map((topic) => ({
-      name: topic.name,
-      resultsByPartition: topic.partitions.map((partition) => ({
-        partitionIndex: partition,
-        partitionErrorCode: forVersion(
-          errorOf(topic.name, partition),
-          apiVersion,
-          FENCED_SINCE.addPartitions,
-        ),
-      })),
-    }));
+  const results = async (errorOf: VerifiedPartitions): Promise<AddPartitionsToTxnTopicResult[]> => {
+    const all: AddPartitionsToTxnTopicResult[] = [];
+    let done = 0;
+    for (const { name, partitions: numbers } of topics) {
+      const result: AddPartitionsToTxnTopicResult = { name, resultsByPartition: [] };
+      all.push(result);
+      for (const partitionIndex of numbers) {
+        if (++done % RESULTS_BETWEEN_PAUSES === 0) await pause();
+        const error = errorOf(name, partitionIndex);
+        const partitionErrorCode = forVersion(error, apiVersion, FENCED_SINCE.addPartitions);
+        result.resultsByPartition.push({ partitionIndex, partitionErrorCode });
+      }
+    }
+    return all;
+  };
   const exists = (topic: string, partition: number): boolean =>
     requests.catalog.hasPartition(topic, partition);
   // All of them or none.
