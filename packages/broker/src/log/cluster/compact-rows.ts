@@ -64,6 +64,8 @@ export interface LogToCompact extends Owned {
 const MAX_SPANS = 100_000;
 /** The keys of a single row may take so many times the memory that is set. */
 const MAX_GROWTH = 8;
+/** A merge may put other rows in place of those that are being compacted. Both go by the clock, so it might do so in every round. */
+const ATTEMPTS = 3;
 
 interface Cleanable extends Dirtiness {
   readonly spans: readonly Span[];
@@ -110,17 +112,20 @@ export async function compactRows(
   parts: CompactionParts,
   log: LogToCompact,
   nowMs: number,
+  attempts = ATTEMPTS,
 ): Promise<CompactionResult> {
   const { startOffset } = log;
   const cleanable = await cleanableOf(parts, log, nowMs);
   const compaction = new RowCompaction(parts, log, nowMs);
+  let foundRows = true;
   try {
-    await compaction.run(cleanable);
+    foundRows = await compaction.run(cleanable);
   } catch (error) {
     // Rows that are deleted meanwhile are missed. What is really damaged is so the next time, too.
     const isOvertaken = error instanceof LogError && log.firstOffset > startOffset;
     if (!(error instanceof Abandoned) && !log.closed && !isOvertaken) throw error;
   }
+  if (!foundRows && attempts > 1) return compactRows(parts, log, nowMs, attempts - 1);
   return compaction.result(cleanable.firstDirty);
 }
 
@@ -160,8 +165,9 @@ class RowCompaction {
     };
   }
 
-  async run({ spans, firstDirty, endOffset }: Cleanable): Promise<void> {
-    if (firstDirty >= endOffset) return;
+  /** False when the rows were not there any more. */
+  async run({ spans, firstDirty, endOffset }: Cleanable): Promise<boolean> {
+    if (firstDirty >= endOffset) return true;
     const { keys, upTo } = await this.#map(spans, firstDirty, endOffset);
     const rules = {
       keys,
@@ -172,8 +178,9 @@ class RowCompaction {
       lastOfProducer: (producerId: number) => this.#log.lastOfProducer(producerId),
       scratch: this.#scratch,
     };
-    if (!(await this.#rewrite(spans, upTo, rules))) return;
+    if (!(await this.#rewrite(spans, upTo, rules))) return false;
     this.#cleanedTo = upTo;
+    return true;
   }
 
   /**

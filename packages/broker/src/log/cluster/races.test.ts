@@ -113,3 +113,20 @@ test('what was being read while it was compacted does not stay in the cache', as
   await world.run(Promise.all([compacting, reading]));
   assert.ok((await world.run(Promise.resolve(log.read(0, EVERYTHING)))).byteLength < 1000);
 });
+
+test('a compaction whose rows are merged meanwhile begins again, and does not wait for its next round', async (t) => {
+  const { world, writer, compact } = await compactedLog(5000);
+  for (let i = 0; i < 4; i++) {
+    writer.write({ records: [['k', LARGE]] });
+    await world.settle(200);
+  }
+  const letMerge = holdBack(t, world, 'replace');
+  await world.settle(UNTIL_SNAPSHOT_MS);
+  const letCompact = holdBack(t, world, 'replace');
+  const compaction = compact();
+  await world.settle(1000);
+  letMerge();
+  await world.settle(1000);
+  letCompact();
+  assert.equal((await world.run(compaction)).compacted, true);
+});
