@@ -59,9 +59,7 @@ export class MemoryAccount {
   /** Only for Hold. */
   change(hold: Hold, bytes: number): void {
     if (bytes === 0) return;
-    if (hold.bytes === 0) {
-      hold.begin(this.#holds.push(hold) - 1);
-    }
+    if (hold.bytes === 0) hold.begin(this.#holds.push(hold) - 1);
     hold.bytes += bytes;
     this.#used += bytes;
     if (hold.bytes === 0) this.#remove(hold);
