@@ -60,8 +60,12 @@ export class Services {
     this.storePort = storePort;
   }
 
-  /** @throws MissingTool */
-  static async start(): Promise<Services> {
+  /**
+   * @param options.store false starts PostgreSQL only
+   * @param options.standby false starts no standby
+   * @throws MissingTool
+   */
+  static async start({ store = true, standby = true } = {}): Promise<Services> {
     const scripts = serviceScripts();
     const folder = await mkdtemp(join(tmpdir(), 'moldau-services-'));
     // PostgreSQL runs as another user.
@@ -71,8 +75,8 @@ export class Services {
     process.once('exit', () => services.#stopNow());
     try {
       await Promise.all([
-        services.#script('s3', 'start'),
-        services.#script('postgres', 'start').then(() => services.#script('postgres', 'start-replica')),
+        store && services.#script('s3', 'start'),
+        services.postgres('start').then(() => (standby ? services.postgres('start-replica') : undefined)),
       ]);
     } catch (error) {
       await services.end();
@@ -94,6 +98,14 @@ export class Services {
     return this.#promoted;
   }
 
+  /** Runs a command of `postgres.sh`. After `promote`, queries go to the promoted standby. */
+  async postgres(
+    command: 'start' | 'stop' | 'start-replica' | 'stop-replica' | 'kill-primary' | 'promote',
+  ): Promise<void> {
+    await this.#script('postgres', command);
+    if (command === 'promote') this.#promoted = true;
+  }
+
   /** SIGKILL. */
   killStore(): Promise<void> {
     return this.#script('s3', 'stop');
@@ -113,8 +125,7 @@ export class Services {
     await delay(stallMs);
     await this.#script('postgres', 'kill-primary');
     for (const pid of standby) process.kill(pid, 'SIGCONT');
-    await this.#script('postgres', 'promote');
-    this.#promoted = true;
+    await this.postgres('promote');
   }
 
   /** Its first process, and that one's children. */

@@ -1,0 +1,70 @@
+// `npm run test:operations`: routine operations and operator mistakes against a real PostgreSQL and a real
+// object store. See README.md.
+import { inspect, parseArgs } from 'node:util';
+import { isToleratedGap } from '../../interop/missing-tool.ts';
+import { Services } from '../services.ts';
+import { Deployment, type OperationsCase } from './deployment.ts';
+import { OWNERSHIP_CASES } from './ownership-cases.ts';
+
+const CASES: readonly OperationsCase[] = [...OWNERSHIP_CASES];
+
+const { values: options } = parseArgs({
+  options: {
+    short: { type: 'boolean', default: false },
+    only: { type: 'string', multiple: true },
+    // Cases spend most of their time waiting for leases and timers.
+    concurrency: { type: 'string', default: '3' },
+  },
+});
+
+const print = (line: string): void => void process.stdout.write(`${line}\n`);
+
+function selectCases(): OperationsCase[] {
+  const names = CASES.map(({ name }) => name);
+  const unknown = options.only?.find((name) => !names.includes(name));
+  if (unknown !== undefined) throw new Error(`There is no case "${unknown}". Cases: ${names.join(', ')}`);
+  return CASES.filter(({ name, short }) => options.only?.includes(name) ?? (short || !options.short));
+}
+
+/** Returns whether the case passed. */
+async function runCase(services: Services, testCase: OperationsCase): Promise<boolean> {
+  const startedAt = performance.now();
+  const elapsed = (): string => `${((performance.now() - startedAt) / 1000).toFixed(0).padStart(4)} s`;
+  const deployment = await Deployment.create(services, testCase);
+  try {
+    await testCase.run(deployment);
+  } catch (error) {
+    const details = inspect(error, { maxStringLength: 200, maxArrayLength: 5 }).slice(0, 6000);
+    print(`FAILED ${elapsed()}  ${testCase.name} (logs in ${deployment.directory})\n${details}`);
+    await deployment.end(true);
+    return false;
+  }
+  print(`ok     ${elapsed()}  ${testCase.name}`);
+  await deployment.end(false);
+  return true;
+}
+
+async function main(): Promise<number> {
+  const queue = selectCases();
+  const total = queue.length;
+  const services = await Services.start({ standby: false });
+  let passed = 0;
+  const worker = async (): Promise<void> => {
+    for (let next = queue.shift(); next !== undefined; next = queue.shift())
+      if (await runCase(services, next)) passed += 1;
+  };
+  try {
+    await Promise.all(Array.from({ length: Number(options.concurrency) }, worker));
+  } finally {
+    await services.end();
+  }
+  print(`${passed} passed, ${total - passed} failed`);
+  return passed === total ? 0 : 1;
+}
+
+try {
+  process.exit(await main());
+} catch (error) {
+  if (!isToleratedGap(error)) throw error;
+  print(`skipped: ${(error as Error).message}`);
+}
