@@ -10,13 +10,14 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const packages: Record<string, readonly string[]> = {
   protocol: [],
   runtime: [],
-  broker: ['protocol', 'runtime'],
+  primitives: [],
+  broker: ['primitives', 'protocol', 'runtime'],
   client: ['protocol', 'runtime'],
   testing: ['broker', 'protocol', 'runtime'],
   kafkajs: ['client', 'protocol', 'runtime'],
   otel: ['client'],
-  connect: ['client', 'runtime'],
-  cli: ['broker', 'client', 'connect', 'protocol', 'runtime', 'testing'],
+  connect: ['client', 'primitives', 'runtime'],
+  cli: ['broker', 'client', 'connect', 'primitives', 'protocol', 'runtime', 'testing'],
 };
 
 /** What its tests may import besides: a real broker in memory, and a database for them. */

@@ -24,7 +24,7 @@ const SCHEMA: DataSchema = {
 
 function converter(name: string, url: string): Converter {
   const definition = CONVERTERS.find((each) => each.name === name)!;
-  const options = { of: 'test', environment: {} };
+  const options = { of: 'test', providers: new Map() };
   const settings = checkSection('', definition, { 'schema.registry.url': url }, options, []);
   return definition.open(settings, { part: 'value', byClass: false, clock: new SimulatedClock() });
 }

@@ -103,9 +103,9 @@ void test('secrets lie in files, and are in no message', async () => {
     });
     for (const each of [
       /"connection.url" cannot be used; it has to be/,
-      /"connection.username" has .*, and there is no "user" in that file/,
-      /"connection.password" has .*, which cannot be read: ENOENT/,
-      /"vault" is not known here. There are env, file and directory/,
+      /"connection.username": Cannot resolve .* has no property "user"/,
+      /"connection.password": Cannot resolve .* cannot be read \(ENOENT\)/,
+      /no config provider named "vault" \(configured providers: env, file, directory\)/,
     ])
       assert.match(told.join('\n'), each);
   } finally {

@@ -1,5 +1,6 @@
 // A configuration, checked as a whole: which connectors it names, with typed settings. Nothing has been connected or read by then.
 
+import { directoryProvider, envProvider, fileProvider } from '@moldau/primitives/config-providers.ts';
 import type { ConnectorDefinition, SinkDefinition, SourceDefinition } from './connector.ts';
 import { findConnector, hasOtherName } from './known-connectors.ts';
 import { outsideConversion, planConversion, type PlannedConversion } from './plan-conversion.ts';
@@ -82,7 +83,12 @@ function planOne(
   const passOver = hasOtherName(definition, given['connector.class'])
     ? (what: string) => void passedOver.push(what)
     : undefined;
-  const options = { of: name, environment, withoutEffect, passOver };
+  const providers = new Map([
+    ['env', envProvider(environment)],
+    ['file', fileProvider()],
+    ['directory', directoryProvider()],
+  ]);
+  const options = { of: name, providers, withoutEffect, passOver };
   const all = checkSettings(settingsOf(definition), outsideConversion(given), options, problems);
   const common = all as SinkSettings | PlannedSource['common'];
   const conversion = planConversion(common, given, options, problems);

@@ -16,7 +16,7 @@ import {
   decodePartitionMetadata,
   parseFolderName,
 } from '../log/local/partition/partition-files.ts';
-import { parseProperties } from '../settings/parse-properties.ts';
+import { parseProperties } from '@moldau/primitives/properties.ts';
 import { AdoptError } from './adopt-error.ts';
 import { parseOffsetsFile } from './kafka-text-files.ts';
 

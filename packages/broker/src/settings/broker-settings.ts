@@ -7,7 +7,7 @@ import type { CleanerSettings } from '../log/compaction/cleaner-settings.ts';
 import type { ConfigOverrides } from '../image/image.ts';
 import { consumerGroupsSettings, type ConsumerGroupsSettings } from './consumer-group-config.ts';
 import { listenersOf, peerListenerOf, type ListenerSettings } from './listeners.ts';
-import { parseProperties } from './parse-properties.ts';
+import { parseProperties } from '@moldau/primitives/properties.ts';
 import { parseSetting } from './setting-value.ts';
 import { definitionOf, SettingValues } from './setting-values.ts';
 import type { SettingValue } from './setting.ts';

@@ -10,7 +10,7 @@
 
 import { readFileSync } from 'node:fs';
 import type { GivenSettings } from '@moldau/connect/settings/check-settings.ts';
-import { readProperties } from '@moldau/connect/settings/properties.ts';
+import { parseProperties } from '@moldau/primitives/properties.ts';
 import { parse } from 'yaml';
 import { usageFailure } from '../command/command-failure.ts';
 
@@ -27,7 +27,7 @@ export function readConnectFile(file: string): Readonly<Record<string, GivenSett
 
 /** @throws CommandFailure */
 export function parseConnectFile(text: string, file: string): Readonly<Record<string, GivenSettings>> {
-  const content = file.endsWith('.properties') ? readProperties(text) : yaml(text, file);
+  const content = file.endsWith('.properties') ? properties(text, file) : yaml(text, file);
   if (isObject(content) && isObject(content.connectors)) {
     const others = Object.keys(content).filter((name) => name !== 'connectors');
     if (others.length > 0)
@@ -45,6 +45,13 @@ export function parseConnectFile(text: string, file: string): Readonly<Record<st
     `${file} has no "connectors:" with their names below it.`,
     'For example: connectors: { archive: { connector.class: files, topics: clicks, folder: ./archive } }',
   );
+}
+
+function properties(text: string, file: string): unknown {
+  const { entries, problems } = parseProperties(text);
+  if (problems.length > 0) throw usageFailure(`${file}, ${problems[0]}.`);
+  // Kafka's config parser trims every value.
+  return Object.fromEntries(entries.map(({ key, value }) => [key, value.trim()]));
 }
 
 function yaml(text: string, file: string): unknown {

@@ -20,7 +20,7 @@ const record = (value: unknown, valueSchema?: DataSchema): SinkRecord => ({
 
 async function csvFormat(): Promise<(each: SinkRecord) => string> {
   const problems: string[] = [];
-  const options = { of: 'x', environment: {}, withoutEffect: {} };
+  const options = { of: 'x', providers: new Map(), withoutEffect: {} };
   const settings = checkSettings(ARCHIVE_SETTINGS, { 'format.class': 'csv' }, options, problems);
   assert.deepEqual(problems, []);
   const { formatOf } = await archivePlan(settings, new NodeRandom());

@@ -1,9 +1,9 @@
 // What somebody wrote, checked against what a connector can be told, before anything is read or connected: all that is wrong at once, each with its name and the cure.
 //
-// Must stay true: no value of a secret is in a message. A value may stand elsewhere: outside-values.ts.
+// Must stay true: no value of a secret is in a message.
 
+import { type ConfigProviders, resolvePlaceholders } from '@moldau/primitives/config-providers.ts';
 import { closestName } from './closest-name.ts';
-import { withOutsideValues } from './outside-values.ts';
 import type { Setting, Settings, SettingsOf } from './setting.ts';
 
 /** As they stand in a file: text, or what YAML makes of it. */
@@ -24,7 +24,7 @@ export class SettingsError extends Error {
 export interface CheckOptions {
   /** In front of each problem: which connector it is. */
   readonly of: string;
-  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly providers: ConfigProviders;
   /** Names that are taken without doing anything, as other programs have them: names to why. */
   readonly withoutEffect?: Readonly<Record<string, string>>;
   /** Is told of names that are not known, which are passed over then, as Kafka Connect does; without it they are problems. */
@@ -57,7 +57,7 @@ export function checkSettings<S extends Settings>(
       if (setting.default === undefined && !setting.optional)
         say(`"${name}" is missing: ${setting.doc}. It has to be ${setting.kind}.`);
       values[name] = setting.default;
-    } else values[name] = checked(name, setting, value, options.environment, say);
+    } else values[name] = checked(name, setting, value, options.providers, say);
   }
   return values as SettingsOf<S>;
 }
@@ -66,7 +66,7 @@ function checked(
   name: string,
   setting: Setting,
   value: unknown,
-  environment: CheckOptions['environment'],
+  providers: ConfigProviders,
   say: (text: string) => void,
 ): unknown {
   const written = settingText(value);
@@ -76,9 +76,9 @@ function checked(
   }
   let text: string;
   try {
-    text = withOutsideValues(written, environment);
+    text = resolvePlaceholders(written, providers);
   } catch (error) {
-    say(`"${name}" ${(error as Error).message}`);
+    say(`"${name}": ${(error as Error).message}`);
     return undefined;
   }
   const parsed = setting.parse(text);

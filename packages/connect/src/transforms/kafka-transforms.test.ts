@@ -76,7 +76,7 @@ function answerTo({ settings, record }: Case): Answer {
   const transform = planTransforms(
     { transforms: names('transforms'), predicates: names('predicates') },
     settings,
-    { of: 'test', environment: {} },
+    { of: 'test', providers: new Map() },
     problems,
   );
   if (problems.length > 0) return { error: problems.join(' ') };

@@ -6,7 +6,7 @@ function problems(given: Readonly<Record<string, string>>): readonly string[] {
   const found: string[] = [];
   const names = (setting: string): readonly string[] => given[setting]?.split(',') ?? [];
   const steps = { transforms: names('transforms'), predicates: names('predicates') };
-  planTransforms(steps, given, { of: 'shop', environment: {} }, found);
+  planTransforms(steps, given, { of: 'shop', providers: new Map() }, found);
   return found;
 }
 

@@ -28,7 +28,7 @@ function converter(
     'value.converter.',
     definition,
     given,
-    { of: 'test', environment: {} },
+    { of: 'test', providers: new Map() },
     problems,
   );
   assert.deepEqual(problems, []);

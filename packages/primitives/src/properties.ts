@@ -1,21 +1,21 @@
-// Java's .properties format, as in server.properties:
+// Parses Java's .properties format (java.util.Properties.load), as used by server.properties and connector files.
 //
-//   # a comment, ! another               key = value     key: value     key value
-//   listeners = PLAINTEXT://:9092,\      a backslash at the end of a line goes on with the next, its leading blanks left out
+//   # comment        ! comment            key = value     key: value     key value
+//   listeners = PLAINTEXT://:9092,\       a trailing backslash continues the line, without leading whitespace
 //       PLAINTEXT://:9093
-//   path = C:\\data  tab = \t  umlaut = \u00e4  key\ with\ blanks = 1
+//   path = C:\\data    tab = \t    umlaut = \u00e4    key\ with\ spaces = 1
 //
-// Must stay true: total. Any text gives entries; a unicode escape that is none is the only thing reported.
+// Invariants: the parser never throws. The only error that it reports is a malformed unicode escape.
 
 export interface PropertiesEntry {
   readonly key: string;
   readonly value: string;
-  /** From 1: where the entry begins. */
+  /** The line on which the entry starts, counted from 1. */
   readonly line: number;
 }
 
 export interface ParsedProperties {
-  /** In the order of the file; a key may come more than once, and then the last one counts. */
+  /** In file order. If a key is repeated, its last value applies. */
   readonly entries: readonly PropertiesEntry[];
   readonly problems: readonly string[];
 }
@@ -38,19 +38,19 @@ export function parseProperties(text: string): ParsedProperties {
   return { entries, problems };
 }
 
-/** Lines joined where one goes on with the next; without comments, blank lines and leading blanks. */
+/** Joins continued lines, and drops comments, empty lines and leading whitespace. */
 function* logicalLines(text: string): Generator<{ content: string; line: number }> {
   const natural = text.replace(/^\uFEFF/, '').split(/\r\n|\r|\n/);
   let index = 0;
   while (index < natural.length) {
     const line = index + 1;
-    let content = withoutLeadingBlanks(natural[index] as string);
+    let content = trimLeadingWhitespace(natural[index] as string);
     index += 1;
     if (content === '' || content.startsWith('#') || content.startsWith('!')) {
       continue;
     }
-    while (goesOn(content)) {
-      content = content.slice(0, -1) + withoutLeadingBlanks(natural[index] ?? '');
+    while (isContinued(content)) {
+      content = content.slice(0, -1) + trimLeadingWhitespace(natural[index] ?? '');
       index += 1;
     }
     if (content !== '') {
@@ -59,18 +59,18 @@ function* logicalLines(text: string): Generator<{ content: string; line: number 
   }
 }
 
-function withoutLeadingBlanks(line: string): string {
+function trimLeadingWhitespace(line: string): string {
   return line.replace(/^[ \t\f]+/, '');
 }
 
-/** Ends with a backslash that is not itself escaped. */
-function goesOn(line: string): boolean {
+/** Returns true if the line ends with an unescaped backslash. */
+function isContinued(line: string): boolean {
   let backslashes = 0;
   while (line[line.length - 1 - backslashes] === '\\') backslashes += 1;
   return backslashes % 2 === 1;
 }
 
-/** Where the key ends: the first `=`, `:` or blank that is not escaped. */
+/** Returns the index of the first unescaped `=`, `:` or whitespace character. */
 function endOfKey(content: string): number {
   let at = 0;
   while (at < content.length && !/[=: \t\f]/.test(content[at] as string)) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { parseProperties } from './parse-properties.ts';
+import { parseProperties } from './properties.ts';
 
 const entries = (text: string): Record<string, string> =>
   Object.fromEntries(parseProperties(text).entries.map(({ key, value }) => [key, value]));

@@ -1,0 +1,53 @@
+// Decides whether a path is inside one of a list of directories.
+//
+// Invariants: paths are compared after resolving `..` and symbolic links, so neither leads out of an allowed
+// directory. A path that does not exist yet is compared by its nearest existing ancestor.
+
+import { readlinkSync, realpathSync } from 'node:fs';
+import { basename, dirname, isAbsolute, join, relative, sep } from 'node:path';
+
+/** Linux's limit on the symbolic links in one path. */
+const MAX_LINKS = 40;
+
+/** Returns the absolute path that the operating system would open or create for `path`. */
+export function canonicalPath(path: string, links = 0): string {
+  const missing: string[] = [];
+  // path.resolve() would remove `link/..` textually, but the kernel follows the link first.
+  for (
+    let current = isAbsolute(path) ? path : `${process.cwd()}${sep}${path}`;
+    ;
+    current = dirname(current)
+  ) {
+    const real = attempt(() => realpathSync.native(current));
+    if (real !== undefined) {
+      const joined = join(real, ...missing);
+      // `missing/../link` can lead back into directories that exist.
+      return missing.includes('..') && links < MAX_LINKS ? canonicalPath(joined, links + 1) : joined;
+    }
+    if (dirname(current) === current) return join(current, ...missing);
+    // Creating a file through a dangling link creates the link's target.
+    const target = links < MAX_LINKS ? attempt(() => readlinkSync(current)) : undefined;
+    if (target !== undefined) {
+      const start = isAbsolute(target) ? [target] : [dirname(current), target];
+      return canonicalPath([...start, ...missing].join(sep), links + 1);
+    }
+    missing.unshift(basename(current));
+  }
+}
+
+/** Returns true if `path` equals one of the `allowed` paths or is inside one of them. */
+export function isAllowedPath(path: string, allowed: readonly string[]): boolean {
+  const canonical = canonicalPath(path);
+  return allowed.some((directory) => {
+    const rest = relative(canonicalPath(directory), canonical);
+    return rest !== '..' && !rest.startsWith(`..${sep}`) && !isAbsolute(rest);
+  });
+}
+
+function attempt(read: () => string): string | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}

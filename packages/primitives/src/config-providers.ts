@@ -1,0 +1,214 @@
+// Resolves placeholders in config values, as Kafka's config providers do (KIP-297, KIP-421, KIP-887, KIP-993).
+//
+//     ${env:SHOP_PASSWORD}                    an environment variable
+//     ${file:/etc/shop.properties:password}   one property of a .properties file
+//     ${directory:/run/secrets:password}      the content of one file in a directory
+//
+// Invariants:
+// - A placeholder is resolved or rejected. Kafka leaves an unresolved placeholder in the value, which can make
+//   its literal text a password.
+// - No error message contains a resolved value.
+// - A provider checks its allowlist before it reads, so an error does not reveal which other files exist.
+
+import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { isAllowedPath } from './allowed-paths.ts';
+import { parseProperties } from './properties.ts';
+
+/** Maximum size of one file, and of all the values resolved into one config value, in bytes. */
+const MAX_BYTES = 1_048_576;
+/** Maximum number of placeholders in one config value. Each one can cost a file read. */
+const MAX_PLACEHOLDERS = 100;
+
+const PLACEHOLDER = /\$\{([\w.-]+):([^{}]*)\}/g;
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+/**
+ * Returns the value for the text after the provider's name, such as `/etc/shop.properties:password`.
+ * @throws ConfigProviderError
+ */
+export type ConfigProvider = (reference: string) => string;
+
+/** Providers by the name that placeholders use. */
+export type ConfigProviders = ReadonlyMap<string, ConfigProvider>;
+
+export class ConfigProviderError extends Error {
+  override readonly name = 'ConfigProviderError';
+}
+
+export function hasPlaceholder(text: string): boolean {
+  return text.search(PLACEHOLDER) >= 0;
+}
+
+/**
+ * Replaces every placeholder in `text`. Resolved values are not scanned again.
+ * @param onResolved receives each resolved value, so that the caller can redact it later
+ * @throws ConfigProviderError
+ */
+export function resolvePlaceholders(
+  text: string,
+  providers: ConfigProviders,
+  onResolved?: (value: string) => void,
+): string {
+  let bytes = 0;
+  let count = 0;
+  return text.replaceAll(PLACEHOLDER, (placeholder, name: string, reference: string) => {
+    try {
+      if (++count > MAX_PLACEHOLDERS) fail(`the value has more than ${MAX_PLACEHOLDERS} placeholders`);
+      const provider = providers.get(name);
+      if (provider === undefined) {
+        const known = [...providers.keys()].join(', ') || 'none';
+        fail(`there is no config provider named "${name}" (configured providers: ${known})`);
+      }
+      const value = provider(reference);
+      bytes += Buffer.byteLength(value);
+      if (bytes > MAX_BYTES) fail(`the resolved value is larger than ${MAX_BYTES} bytes`);
+      onResolved?.(value);
+      return value;
+    } catch (error) {
+      if (!(error instanceof ConfigProviderError)) throw error;
+      throw new ConfigProviderError(`Cannot resolve ${placeholder}: ${error.message}.`, { cause: error });
+    }
+  });
+}
+
+/** @param allowed matches the whole name of every variable that may be read. Default: all variables. */
+export function envProvider(environment: Environment, allowed?: RegExp): ConfigProvider {
+  return (reference) => {
+    // Kafka also accepts an empty path: ${env::NAME}.
+    const name = reference.replace(/^:/, '');
+    if (allowed !== undefined && !allowed.test(name))
+      fail(`the environment variable ${name} is not on the provider's allowlist`);
+    const value = Object.hasOwn(environment, name) ? environment[name] : undefined;
+    return value ?? fail(`the environment variable ${name} is not set`);
+  };
+}
+
+/** @param allowedPaths the files and directories that may be read. Default: all. */
+export function fileProvider(allowedPaths?: readonly string[]): ConfigProvider {
+  return (reference) => {
+    const { path, key } = splitReference(reference);
+    const { entries, problems } = parseProperties(readSmallFile(path, allowedPaths));
+    // The parser's messages quote the file.
+    if (problems.length > 0) fail(`${path} contains a malformed \\u escape`);
+    return entries.findLast((entry) => entry.key === key)?.value ?? fail(`${path} has no property "${key}"`);
+  };
+}
+
+/** @param allowedPaths the files and directories that may be read. Default: all. */
+export function directoryProvider(allowedPaths?: readonly string[]): ConfigProvider {
+  return (reference) => {
+    const { path, key } = splitReference(reference);
+    if (basename(key) !== key) fail(`"${key}" must be a file name, not a path`);
+    return readSmallFile(join(path, key), allowedPaths);
+  };
+}
+
+/**
+ * Creates the providers that a Kafka config declares:
+ *
+ *     config.providers=env,secrets
+ *     config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider
+ *     config.providers.env.param.allowlist.pattern=SHOP_.*
+ *     config.providers.secrets.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider
+ *     config.providers.secrets.param.allowed.paths=/run/secrets
+ *
+ * A provider named `env`, `file` or `directory` needs no class.
+ *
+ * @throws ConfigProviderError for an unknown class, or a `config.providers.*` key that has no effect
+ */
+export function providersFromConfig(
+  config: ReadonlyMap<string, string>,
+  environment: Environment,
+): ConfigProviders {
+  const unused = new Set(config.keys().filter((key) => key.startsWith('config.providers.')));
+  const providers = new Map<string, ConfigProvider>();
+  for (const name of splitList(config.get('config.providers') ?? '')) {
+    const read = (suffix: string): string | undefined => {
+      const key = `config.providers.${name}.${suffix}`;
+      unused.delete(key);
+      return config.get(key)?.trim() || undefined;
+    };
+    const className = read('class') ?? name;
+    const kind = PROVIDER_CLASSES.get(className);
+    if (kind === undefined)
+      fail(
+        `Cannot create config provider "${name}" from class "${className}". Set config.providers.${name}.class ` +
+          "to Kafka's EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider.",
+      );
+    if (kind === 'env') {
+      const pattern = read('param.allowlist.pattern');
+      providers.set(name, envProvider(environment, pattern === undefined ? undefined : namePattern(pattern)));
+    } else {
+      const paths = read('param.allowed.paths');
+      const create = kind === 'file' ? fileProvider : directoryProvider;
+      providers.set(name, create(paths === undefined ? undefined : splitList(paths)));
+    }
+  }
+  for (const key of unused)
+    fail(`${key} has no effect. List the provider in config.providers, and check the parameter's name.`);
+  return providers;
+}
+
+/**
+ * Compiles a regular expression that must match a whole variable name.
+ * @throws ConfigProviderError
+ */
+export function namePattern(pattern: string): RegExp {
+  try {
+    return new RegExp(`^(?:${new RegExp(pattern).source})$`);
+  } catch (error) {
+    throw new ConfigProviderError(`The allowlist pattern "${pattern}" is not a valid regular expression.`, {
+      cause: error,
+    });
+  }
+}
+
+const KAFKA_PACKAGE = 'org.apache.kafka.common.config.provider';
+const PROVIDER_CLASSES = new Map<string, 'env' | 'file' | 'directory'>([
+  ['env', 'env'],
+  ['file', 'file'],
+  ['directory', 'directory'],
+  [`${KAFKA_PACKAGE}.EnvVarConfigProvider`, 'env'],
+  [`${KAFKA_PACKAGE}.FileConfigProvider`, 'file'],
+  [`${KAFKA_PACKAGE}.DirectoryConfigProvider`, 'directory'],
+]);
+
+function splitList(text: string): string[] {
+  return text
+    .split(',')
+    .map((part) => part.trim())
+    .filter((part) => part !== '');
+}
+
+/** Splits at the first colon, as Kafka does, except for the colon of a Windows drive. */
+function splitReference(reference: string): { path: string; key: string } {
+  const [, path, key] = /^((?:[A-Za-z]:(?=[\\/]))?[^:]+):(.+)$/s.exec(reference) ?? [];
+  if (path === undefined || key === undefined) fail('the placeholder needs both a path and a key');
+  return { path, key };
+}
+
+/** Opens without blocking and checks the open file, because a FIFO or a device could stall the process. */
+function readSmallFile(path: string, allowedPaths: readonly string[] | undefined): string {
+  if (allowedPaths !== undefined && !isAllowedPath(path, allowedPaths))
+    fail(`${path} is not in the provider's allowed paths`);
+  let descriptor: number | undefined;
+  try {
+    descriptor = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
+    const stats = fstatSync(descriptor);
+    if (!stats.isFile()) fail(`${path} is not a regular file`);
+    if (stats.size > MAX_BYTES) fail(`${path} is larger than ${MAX_BYTES} bytes`);
+    const content = Buffer.alloc(stats.size);
+    return content.toString('utf8', 0, readSync(descriptor, content));
+  } catch (error) {
+    if (error instanceof ConfigProviderError) throw error;
+    return fail(`${path} cannot be read (${(error as NodeJS.ErrnoException).code})`);
+  } finally {
+    if (descriptor !== undefined) closeSync(descriptor);
+  }
+}
+
+function fail(message: string): never {
+  throw new ConfigProviderError(message);
+}
