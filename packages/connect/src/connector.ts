@@ -11,8 +11,13 @@
 //       }),
 //     });
 //
-// `write` resolves when the target has the records, or throws and is called again, after growing pauses, with the same ones. Only then are their offsets committed: each
-// record reaches the target at least once. What the target will never take is given to `refuse`, so that the others go on.
+// `write` resolves when the destination has the records. Only then are their offsets committed, so each record is
+// delivered at least once. Every failure belongs to one class:
+//
+//     the record's        refuse(record, why), or throw RecordError   follows errors.tolerance
+//     the destination's   throw RetriableError                        retried with backoff
+//     the operator's      throw ConnectorFailure                      the task fails with this message
+//     ours                any other error                             the task fails with a stack trace
 
 import type { Headers, HeadersToSend, StoredRecord, TopicPartition } from '@moldau/client';
 import type { Clock, Random } from '@moldau/runtime';
@@ -63,8 +68,13 @@ export interface PartitionWriter {
   /** The target has what comes before it: that is left out. 0 where it has nothing. */
   readonly position: number;
   /**
-   * Takes records, without the target's help: an error ends the connector. `next`: the offset behind them. Whoever refuses some only in `settle` awaits `letGo` before
-   * the target's position passes them: it rejects when the connector has to end there.
+   * Buffers records. After an error the writer is discarded. If it is a RetriableError, a new writer gets all
+   * records from the last durable offset on.
+   *
+   * @param next the offset after the last record
+   * @param refuse marks a record as permanently unwritable
+   * @param letGo if you reject records later, in settle(), await this before the destination's own position moves
+   *   past them. It stores their dead letters, and throws if the task must fail at a rejected record.
    */
   take(
     records: readonly SinkRecord[],
@@ -73,8 +83,11 @@ export interface PartitionWriter {
     letGo: () => Promise<void>,
   ): Promise<void>;
   /**
-   * Brings to the target what is due: all of it when `all`. Called behind each `take` and every second; after an error again, until it succeeds.
-   * Resolves to the offset before which the target has everything.
+   * Flushes the records that are due, or all records if `all` is true. Called after each take() and every second.
+   * After a RetriableError it is called again, so throw that only if the buffered records are still intact.
+   * Otherwise throw ReadAgain.
+   *
+   * @returns the offset before which the destination has every record
    */
   settle(all: boolean): Promise<number>;
   /** Forgets what is not in the target. */
@@ -168,12 +181,32 @@ export function defineSource<const S extends Settings>(
   return { ...definition, kind: 'source' };
 }
 
-/** Thrown by a connector when trying again cannot help: wrong credentials, a target of another kind. It ends with this message. */
+/**
+ * The destination is temporarily unavailable. The runtime retries with backoff until errors.retry.timeout expires.
+ * No other error is retried. Corresponds to Kafka Connect's RetriableException.
+ */
+export class RetriableError extends Error {
+  override readonly name: string = 'RetriableError';
+}
+
+/**
+ * A record can never be stored exactly. The record follows errors.tolerance. If `RecordTarget.write` throws this,
+ * the runtime bisects the batch to find the record. Corresponds to Kafka Connect's DataException.
+ */
+export class RecordError extends Error {
+  override readonly name: string = 'RecordError';
+}
+
+/** A permanent failure that the operator must fix, such as wrong credentials. The task fails with this message. */
 export class ConnectorFailure extends Error {
   override readonly name = 'ConnectorFailure';
 }
 
-/** Thrown by a `PartitionWriter` when the target has got records from elsewhere: the partition is read again from where the target is now. */
+/**
+ * Thrown by a `PartitionWriter` whose buffered records are no longer usable. The runtime discards the writer, opens
+ * a new one, and reads the partition again from the last durable offset. It backs off first if the `cause` is a
+ * RetriableError, or if the partition has made no progress since the previous rewind.
+ */
 export class ReadAgain extends Error {
   override readonly name = 'ReadAgain';
 }

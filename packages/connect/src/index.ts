@@ -20,6 +20,8 @@ export {
   defineSink,
   defineSource,
   ReadAgain,
+  RecordError,
+  RetriableError,
   type ConnectorDefinition,
   type GatheringTarget,
   type Opened,

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect, json, string, topic } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
-import { defineSink, type RecordTarget, type SinkRecord } from './connector.ts';
+import { defineSink, type RecordTarget, RetriableError, type SinkRecord } from './connector.ts';
 import { type ConnectorNews, runConnectors, type RunningConnectors } from './run-connectors.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<number>() });
@@ -63,7 +63,7 @@ void test('commits what the target has, and nothing else: a worker that goes on 
   const two = await sink(broker, {
     write: () => {
       tried = true;
-      return Promise.reject(new Error('the disk is full'));
+      return Promise.reject(new RetriableError('the disk is full'));
     },
   });
   await until(() => tried && two.running.status[0]!.state === 'waiting');
@@ -71,7 +71,7 @@ void test('commits what the target has, and nothing else: a worker that goes on 
   await two.running.close();
   assert.deepEqual(
     two.news.map(({ message }) => message),
-    ['the disk is full. It is tried again until it succeeds.'],
+    ['the disk is full. It is retried until it succeeds.'],
   );
 
   const last: unknown[] = [];
@@ -111,7 +111,7 @@ void test('gives the same records again after a failure, in order', async () => 
   const { running, news } = await sink(broker, {
     write: (records) => {
       calls.push(numbers(records));
-      return calls.length < 3 ? Promise.reject(new Error('away')) : Promise.resolve();
+      return calls.length < 3 ? Promise.reject(new RetriableError('away')) : Promise.resolve();
     },
   });
   await until(() => running.status[0]!.records === 3);
@@ -254,7 +254,7 @@ void test('a partition whose target is slow holds up no other', async () => {
 void test('ends though its target is away, and as many partitions wait for it as may be written at a time', async () => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   await send(broker, 1);
-  const away = { write: () => Promise.reject(new Error('away')) };
+  const away = { write: () => Promise.reject(new RetriableError('away')) };
   const { running } = await sink(broker, away, { 'max.in.flight.requests': 1 });
   await until(() => running.status[0]!.state === 'waiting');
   await running.close();

@@ -2,11 +2,11 @@
 //
 // Must stay true: one that ends does not end others; `close` brings to the target what was read, as far as time allows.
 
-import type { Kafka, Producer } from '@moldau/client';
-import type { GatheringTarget, RunningSource } from './connector.ts';
+import { type Kafka, KafkaError, type Producer } from '@moldau/client';
+import { ConnectorFailure, type GatheringTarget, type RunningSource } from './connector.ts';
 import type { PlannedSink, PlannedSource } from './planned-connectors.ts';
 import { gathering } from './sink/direct-writer.ts';
-import { messageOf } from './sink/patience.ts';
+import { messageOf, sentence } from './sink/patience.ts';
 import { SinkTask } from './sink/sink-task.ts';
 import { sentRecord } from './source/sent-record.ts';
 import type { SourceOffsets } from './source/source-offsets.ts';
@@ -92,8 +92,8 @@ async function openSink(
   const ended = Promise.all(
     tasks.map((task) =>
       task.run().catch((error: unknown) => {
-        failure ??= messageOf(error);
-        tell('error', `it has ended: ${messageOf(error)}`);
+        failure ??= describeFailure(error);
+        tell('error', `it has ended: ${describeFailure(error)}`);
         for (const each of tasks) each.close();
       }),
     ),
@@ -124,6 +124,13 @@ async function openSink(
       };
     },
   };
+}
+
+/** An unclassified error is probably a bug, so its description includes the stack trace. */
+function describeFailure(error: unknown): string {
+  if (error instanceof ConnectorFailure || error instanceof KafkaError) return messageOf(error);
+  const stack = error instanceof Error ? `\n${error.stack}` : '';
+  return `Unexpected error in the connector: ${sentence(messageOf(error))} Only a RetriableError is retried.${stack}`;
 }
 
 async function openSource(

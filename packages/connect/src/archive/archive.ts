@@ -3,7 +3,7 @@
 import type { TopicPartition } from '@moldau/client';
 import type { GatheringTarget } from '../connector.ts';
 import { type ArchiveOptions, ArchiveWriter } from './archive-writer.ts';
-import type { FileStore } from './file-store.ts';
+import { classified, type FileStore } from './file-store.ts';
 import { StagingFolder } from './staging-folder.ts';
 
 export interface ArchiveTargetOptions extends Omit<ArchiveOptions, 'store' | 'staging'> {
@@ -31,7 +31,7 @@ export class Archive implements GatheringTarget {
         throw error;
       },
     ));
-    return new ArchiveWriter({ ...this.#options, store, staging }, partition).open();
+    return new ArchiveWriter({ ...this.#options, store: classified(store), staging }, partition).open();
   }
 
   async close(): Promise<void> {

@@ -85,7 +85,7 @@ void test('goes on behind what the archive has, though the group has forgotten i
   );
 });
 
-void test('says so when the topic was deleted and made anew, rather than take new records for old ones', async (t) => {
+void test('says so when the topic was deleted and recreated, rather than take new records for old ones', async (t) => {
   await using broker = await startBroker({ topics: { clicks: 1 } });
   const folder = folderFor(t);
   await send(broker, 0, 20);
@@ -98,7 +98,7 @@ void test('says so when the topic was deleted and made anew, rather than take ne
   await second.ended();
   assert.match(
     second.status[0]!.trouble!,
-    /has clicks-0 up to offset 20, but the topic ends at 5: it was deleted and made anew/,
+    /has clicks-0 up to offset 20, but the topic ends at 5: it was deleted and recreated/,
   );
   await second.close();
 });

@@ -1,6 +1,6 @@
 // A request to a target over HTTP, with what went wrong in words that name the target.
 
-import { ConnectorFailure } from '../connector.ts';
+import { ConnectorFailure, RetriableError } from '../connector.ts';
 import { messageOf } from '../sink/patience.ts';
 
 export interface HttpTarget {
@@ -36,7 +36,7 @@ export async function request(
 export function unreachable(target: HttpTarget, url: string, late: boolean, cause: unknown): Error {
   const { origin } = new URL(url);
   const why = late ? `no answer within ${target.timeout} ms` : systemReason(cause);
-  return new Error(`${target.called} at ${origin} ("${target.setting}") cannot be reached: ${why}`, {
+  return new RetriableError(`${target.called} at ${origin} ("${target.setting}") cannot be reached: ${why}`, {
     cause,
   });
 }

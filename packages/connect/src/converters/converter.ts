@@ -6,6 +6,7 @@
 // Must stay true: null stays null (a record that deletes); bytes that are not of that kind throw, and the record is refused, not the batch.
 
 import type { Clock } from '@moldau/runtime';
+import { RetriableError } from '../connector.ts';
 import type { Data } from '../data/schema.ts';
 import type { Settings, SettingsOf } from '../settings/setting.ts';
 
@@ -40,6 +41,6 @@ export function defineConverter<const S extends Settings>(
 }
 
 /** Nothing is wrong with the record: what the converter needs to know cannot be asked for now. */
-export class ConverterWaits extends Error {
+export class ConverterWaits extends RetriableError {
   override readonly name = 'ConverterWaits';
 }

@@ -1,15 +1,19 @@
-// Records that a target will never take: passed over, kept in another topic with the reason in headers, or the end of the connector.
+// Applies errors.tolerance to rejected records: fails the task, skips the record, or stores it in the dead-letter
+// queue.
 //
-// Key, value and headers are those of the record, byte for byte; what is added has Kafka Connect's names (`__connect.errors.*`), so that what reads its dead letters reads
-// these. Must stay true: the record counts as done only behind the acknowledgement of its dead letter.
+// A dead letter has the key, value and headers of the original record, byte for byte, plus Kafka Connect's
+// `__connect.errors.*` headers (KIP-298). If the dead-letter topic rejects it for its content, it is reduced until
+// the topic accepts it, and the header `__connect.errors.truncated` says what was changed.
+//
+// Invariants: a rejected record is done only after its dead letter was acknowledged.
 
-import type { HeaderValue, Producer } from '@moldau/client';
+import { KafkaError, type Producer } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/consumer/record-source.ts';
-import { ConnectorFailure } from '../connector.ts';
-import { messageOf, sentence } from './patience.ts';
+import { ConnectorFailure, RetriableError } from '../connector.ts';
+import { isRetriableKafkaError, messageOf, type Patience, sentence, tryUntilDone } from './patience.ts';
 import type { SinkSettings } from './sink-settings.ts';
 
-/** Where it was refused, by Kafka Connect's names. */
+/** The stage that rejected a record, with Kafka Connect's names. */
 export type Stage = 'KEY_CONVERTER' | 'VALUE_CONVERTER' | 'TRANSFORMATION' | 'TASK_PUT';
 
 export interface Refused {
@@ -19,13 +23,33 @@ export interface Refused {
 }
 
 export interface DeadLettersOptions {
-  /** The connector's. */
+  /** Name of the connector. */
   readonly name: string;
   readonly task: number;
   readonly settings: SinkSettings;
   readonly producer: Producer;
   readonly warn: (message: string) => void;
 }
+
+type Header = readonly [string, Uint8Array | string | null];
+
+/** How a dead letter differs from its record, because the topic rejected an earlier attempt. */
+interface Reduction {
+  /** Limit for each of key, value, original headers, error message and stack trace, in bytes. */
+  readonly maxBytes: number;
+  readonly dropTimestamp: boolean;
+  readonly addKey: boolean;
+}
+
+const UNCHANGED: Reduction = { maxBytes: Infinity, dropTimestamp: false, addKey: false };
+const TOO_LARGE: ReadonlySet<string> = new Set([
+  'RECORD_TOO_LARGE',
+  'MESSAGE_TOO_LARGE',
+  'RECORD_LIST_TOO_LARGE',
+]);
+/** Error messages often quote the record, which can be as large as the topic allows. */
+const MAX_MESSAGE_LENGTH = 2000;
+const MAX_STACK_LENGTH = 4000;
 
 export class DeadLetters {
   readonly #options: DeadLettersOptions;
@@ -35,51 +59,81 @@ export class DeadLetters {
     this.#options = options;
   }
 
-  /** How many records were passed over. */
+  /** Number of skipped records. */
   get count(): number {
     return this.#count;
   }
 
-  /** Whether any record may be passed over. */
+  /** True if rejected records may be skipped. */
   get allowed(): boolean {
     return this.#options.settings['errors.tolerance'] === 'all';
   }
 
-  /** Resolves when these may be passed over. @throws ConnectorFailure when none may, or their letters cannot be stored */
-  async take(refused: readonly Refused[]): Promise<void> {
-    const [first] = refused;
+  /**
+   * Resolves when the records may be skipped. Retries while the dead-letter topic is unavailable.
+   *
+   * @throws ConnectorFailure if errors.tolerance is `none`, or if the topic permanently rejects dead letters
+   */
+  async take(rejected: readonly Refused[], patience: Patience, signal: AbortSignal): Promise<void> {
+    const [first] = rejected;
     if (first === undefined) return;
-    const { settings, producer, warn } = this.#options;
-    const place = `${first.record.topic}-${first.record.partition} at offset ${first.record.offset}`;
-    const why = messageOf(first.why);
+    const why = messageOf(first.why).slice(0, MAX_MESSAGE_LENGTH);
     if (!this.allowed)
       throw new ConnectorFailure(
-        `The record of ${place} cannot be taken: ${sentence(why)} To pass such records over, set "errors.tolerance": all, and "errors.deadletterqueue.topic.name" to keep them.`,
+        `The record of ${location(first.record)} cannot be taken: ${sentence(why)} To skip such records, set "errors.tolerance": all, and "errors.deadletterqueue.topic.name" to keep them.`,
         { cause: first.why },
       );
-    const topic = settings['errors.deadletterqueue.topic.name'];
-    if (topic !== undefined)
-      await Promise.all(refused.map((each) => producer.send(topic, this.#letter(each)))).catch(
-        (error: unknown) => {
-          throw new ConnectorFailure(
-            `The record of ${place} cannot be kept in ${topic} ("errors.deadletterqueue.topic.name"): ${sentence(messageOf(error))} It cannot be taken because of this: ${sentence(why)}`,
-            { cause: error },
-          );
-        },
-      );
-    this.#count += refused.length;
-    const others = refused.length === 1 ? '' : ` and ${refused.length - 1} more`;
-    warn(`passed over the record of ${place}${others}: ${why}`);
+    const topic = this.#options.settings['errors.deadletterqueue.topic.name'];
+    if (topic !== undefined) {
+      const unsent = new Set(rejected);
+      await tryUntilDone(patience, signal, async () => {
+        const results = await Promise.allSettled(
+          [...unsent].map((each) => this.#send(topic, each).then(() => unsent.delete(each))),
+        );
+        for (const result of results) if (result.status === 'rejected') throw result.reason;
+      });
+    }
+    this.#count += rejected.length;
+    const others = rejected.length === 1 ? '' : ` and ${rejected.length - 1} more`;
+    this.#options.warn(`skipped the record of ${location(first.record)}${others}: ${why}`);
   }
 
-  #letter({ record, why, stage }: Refused): Parameters<Producer['send']>[1] & {
-    readonly key: Uint8Array | null;
-    readonly value: Uint8Array | null;
-  } {
-    const headers: (readonly [string, HeaderValue])[] = [...record.headers];
+  async #send(topic: string, rejected: Refused): Promise<void> {
+    for (let reduction = UNCHANGED; ;) {
+      try {
+        await this.#options.producer.send(topic, this.#letter(rejected, reduction));
+        return;
+      } catch (error) {
+        const next = reduce(reduction, rejected.record, error);
+        if (next === undefined) throw sendFailure(topic, rejected, error);
+        reduction = next;
+      }
+    }
+  }
+
+  #letter({ record, why, stage }: Refused, { maxBytes, dropTimestamp, addKey }: Reduction) {
     const { name, task, settings } = this.#options;
+    const changes: string[] = [];
+    const truncate = (part: 'key' | 'value'): Uint8Array | null => {
+      const bytes = record[part];
+      if (bytes === null || bytes.length <= maxBytes) return bytes;
+      changes.push(`${part}: kept ${maxBytes} of ${bytes.length} bytes`);
+      return bytes.subarray(0, maxBytes);
+    };
+    const key = addKey
+      ? Buffer.from(`${record.topic}+${record.partition}+${record.offset}`)
+      : truncate('key');
+    if (addKey) changes.push('key: was null');
+    const value = truncate('value');
+    if (dropTimestamp) changes.push(`timestamp: was ${record.timestamp}`);
+    const original: Header[] = [...record.headers];
+    let headerBytes = 0;
+    const headers = original.filter((header) => (headerBytes += headerSize(header)) <= maxBytes);
+    if (headers.length < original.length)
+      changes.push(`headers: kept ${headers.length} of ${original.length}`);
     if (settings['errors.deadletterqueue.context.headers.enable']) {
-      const all = {
+      const stack = why instanceof Error ? (why.stack ?? '') : '';
+      const context = {
         topic: record.topic,
         partition: String(record.partition),
         offset: String(record.offset),
@@ -88,11 +142,45 @@ export class DeadLetters {
         stage,
         'class.name': settings['connector.class'],
         'exception.class.name': why instanceof Error ? why.name : typeof why,
-        'exception.message': messageOf(why),
-        'exception.stacktrace': why instanceof Error ? (why.stack ?? '') : '',
+        'exception.message': messageOf(why).slice(0, Math.min(maxBytes, MAX_MESSAGE_LENGTH)),
+        'exception.stacktrace': stack.slice(0, Math.min(maxBytes, MAX_STACK_LENGTH)),
       };
-      for (const [key, value] of Object.entries(all)) headers.push([`__connect.errors.${key}`, value]);
+      for (const [header, text] of Object.entries(context))
+        headers.push([`__connect.errors.${header}`, text]);
     }
-    return { key: record.key, value: record.value, headers, timestamp: Math.max(0, record.timestamp) };
+    if (changes.length > 0) headers.push(['__connect.errors.truncated', changes.join('; ')]);
+    return { key, value, headers, ...(dropTimestamp ? {} : { timestamp: Math.max(0, record.timestamp) }) };
   }
+}
+
+/** Returns the next reduction to try, or undefined if the content of the dead letter did not cause the error. */
+function reduce(current: Reduction, record: RawRecord, error: unknown): Reduction | undefined {
+  if (!(error instanceof KafkaError)) return undefined;
+  const { code } = error;
+  if (code === 'INVALID_TIMESTAMP' || code === 'INVALID_ARGUMENT')
+    return current.dropTimestamp ? undefined : { ...current, dropTimestamp: true };
+  // A compacted topic requires a key. INVALID_RECORD can also mean too many headers.
+  if (code === 'INVALID_RECORD' && record.key === null && !current.addKey)
+    return { ...current, addKey: true };
+  if ((!TOO_LARGE.has(code) && code !== 'INVALID_RECORD') || current.maxBytes === 0) return undefined;
+  const headerBytes = [...record.headers].reduce((sum, header) => sum + headerSize(header), 0);
+  const largest = Math.max(record.key?.length ?? 0, record.value?.length ?? 0, headerBytes, MAX_STACK_LENGTH);
+  return { ...current, maxBytes: Math.floor(Math.min(current.maxBytes, largest) / 2) };
+}
+
+function headerSize([name, value]: Header): number {
+  return 2 + name.length + (value?.length ?? 0);
+}
+
+function sendFailure(topic: string, { record, why }: Refused, error: unknown): Error {
+  const message = `The record of ${location(record)} cannot be kept in ${topic} ("errors.deadletterqueue.topic.name"): ${sentence(messageOf(error))} It was rejected because of this: ${sentence(messageOf(why).slice(0, MAX_MESSAGE_LENGTH))}`;
+  // The producer has already waited for a missing topic to appear.
+  const missing = error instanceof KafkaError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION';
+  return isRetriableKafkaError(error) && !missing
+    ? new RetriableError(message, { cause: error })
+    : new ConnectorFailure(message, { cause: error });
+}
+
+function location({ topic, partition, offset }: RawRecord): string {
+  return `${topic}-${partition} at offset ${offset}`;
 }

@@ -1,7 +1,8 @@
-// A target that has records as soon as `write` resolves, as one that gathers them: so there is one way for both.
+// Adapts a RecordTarget to the PartitionWriter interface, so that the runtime has one code path for all sinks.
 
 import type { TopicPartition } from '@moldau/client';
 import type { GatheringTarget, PartitionWriter, RecordTarget, Refuse, SinkRecord } from '../connector.ts';
+import { inHalves } from './in-halves.ts';
 
 export function gathering(target: RecordTarget | GatheringTarget): GatheringTarget {
   if ('openPartition' in target) return target;
@@ -34,11 +35,16 @@ class DirectWriter implements PartitionWriter {
 
   async settle(): Promise<number> {
     if (this.#records.length > 0) {
-      // Of an attempt that fails nothing is known: the next one says it again.
-      const refused: (readonly [SinkRecord, unknown])[] = [];
-      const refuse: Refuse = (record, why) => void refused.push([record, why]);
-      await this.#target.write(this.#records, { refuse, signal: this.#signal });
-      for (const [record, why] of refused) this.#refuse(record, why);
+      // Rejections are reported only after a successful attempt, because a retry reports them again.
+      const rejected = new Map<SinkRecord, unknown>();
+      const attempt = async (records: readonly SinkRecord[]): Promise<void> => {
+        const found = new Map<SinkRecord, unknown>();
+        const refuse: Refuse = (record, why) => void found.set(record, why);
+        await this.#target.write(records, { refuse, signal: this.#signal });
+        for (const [record, why] of found) rejected.set(record, why);
+      };
+      await inHalves(this.#records, attempt, (record, why) => rejected.set(record, why));
+      for (const [record, why] of rejected) this.#refuse(record, why);
       this.#records = [];
     }
     return this.#next;

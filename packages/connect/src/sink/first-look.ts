@@ -1,17 +1,17 @@
-// Before anything is read a target is asked for the first time: whether it is there, what we think it is, and lets us in.
+// Probes a destination when a sink starts, so that a wrong address or wrong credentials are reported immediately.
 
-import { ConnectorFailure } from '../connector.ts';
+import { RetriableError } from '../connector.ts';
 import { messageOf, sentence } from './patience.ts';
 
-/** One that is away is waited for, and that is told. @throws ConnectorFailure when waiting does not help */
+/** Runs the probe. A RetriableError is only logged, because the first write retries. Other errors are thrown. */
 export async function firstLook(
-  look: () => Promise<unknown>,
-  tell: (message: string) => void,
+  probe: () => Promise<unknown>,
+  log: (message: string) => void,
 ): Promise<void> {
   try {
-    await look();
+    await probe();
   } catch (error) {
-    if (error instanceof ConnectorFailure) throw error;
-    tell(`${sentence(messageOf(error))} It is waited for.`);
+    if (!(error instanceof RetriableError)) throw error;
+    log(`${sentence(messageOf(error))} It is waited for.`);
   }
 }

@@ -1,13 +1,18 @@
-// Finds the records that a target refuses among those it is given together, where its answer does not say which they are.
+// Bisects a batch to find the records that a destination rejects, when its response does not identify them.
 //
-//     1 2 3 4 refused ──> 1 2 taken, 3 4 refused ──> 3 refused, 4 taken
+//     1 2 3 4 rejected ──> 1 2 stored, 3 4 rejected ──> 3 rejected, 4 stored
 
-/** Thrown by an attempt: the target will never take some of these records. */
-export class SomeRefused extends Error {
+import { RecordError } from '../connector.ts';
+
+/** Thrown by an attempt when the destination permanently rejects at least one of its records. */
+export class SomeRefused extends RecordError {
   override readonly name = 'SomeRefused';
 }
 
-/** Gives `attempt` all records, or fewer and fewer of them, in order; what it refuses alone goes to `refuse`. */
+/**
+ * Calls `attempt` with all records. If it throws a RecordError, repeats with each half, in order. A record that
+ * fails alone goes to `refuse`.
+ */
 export async function inHalves<T>(
   all: readonly T[],
   attempt: (part: readonly T[]) => Promise<void>,
@@ -17,7 +22,7 @@ export async function inHalves<T>(
   try {
     await attempt(all);
   } catch (error) {
-    if (!(error instanceof SomeRefused)) throw error;
+    if (!(error instanceof RecordError)) throw error;
     if (all.length === 1) return refuse(all[0]!, error);
     const middle = all.length >> 1;
     await inHalves(all.slice(0, middle), attempt, refuse);

@@ -1,19 +1,28 @@
-// One partition on its way to the target: one thing at a time, in order.
+// Delivers one partition to the destination, one operation at a time and in offset order.
 //
-//     take ──> writer.take ──> dead letters ──> writer.settle, until it succeeds ──> durable ──> committed
+//     write ──> writer.take ──> dead letters ──> writer.settle, with retries ──> durable ──> committed
 //                                                     ^
-//          every second ──────────────────────────────┘
+//           every second ─────────────────────────────┘
 //
-// Must stay true: `durable`, and the position that a target keeps itself, pass a record only when the target has it, or may do without it: its dead letter is stored.
+// Invariants:
+// - `durable` passes a record only when the destination has it, or when its dead letter is stored.
+// - After an operation has failed for good, the writer is never used again. Its buffers may be half consumed,
+//   so flushing it could publish incomplete data.
 
 import type { OwnedPartition } from '@moldau/client';
-import type { PartitionWriter, Refuse, SinkRecord } from '../connector.ts';
+import {
+  type PartitionWriter,
+  ReadAgain,
+  type Refuse,
+  RetriableError,
+  type SinkRecord,
+} from '../connector.ts';
 import type { DeadLetters, Refused } from './dead-letters.ts';
 import { type Patience, tryUntilDone } from './patience.ts';
 
 export interface LaneOptions {
   readonly partition: OwnedPartition;
-  /** The offset of the first record that was read of it. */
+  /** Offset of the first record that was read from the partition. */
   readonly begin: number;
   readonly open: (signal: AbortSignal) => Promise<PartitionWriter>;
   readonly patience: Patience;
@@ -27,7 +36,7 @@ export interface Converted {
 
 export class PartitionLane {
   readonly partition: OwnedPartition;
-  /** Everything before it may be committed. */
+  /** Offsets before this one may be committed. */
   durable: number;
   committed: number;
   readonly #options: LaneOptions;
@@ -35,12 +44,13 @@ export class PartitionLane {
   readonly #ended = new AbortController();
   readonly #signal: AbortSignal;
   #writer: PartitionWriter | undefined;
-  #turn: Promise<unknown> = Promise.resolve();
-  /** What has a turn, or waits for it. */
-  #working = 0;
-  #failing = false;
-  /** The writer has records of which it is not settled what becomes of them: they are not to be brought to the target. */
-  #unsettled = false;
+  #queue: Promise<unknown> = Promise.resolve();
+  /** Number of operations that are running or queued. */
+  #pending = 0;
+  #retrying = false;
+  #failure: { readonly error: unknown } | undefined;
+  /** Rejected records whose dead letters are not stored yet. */
+  #rejected: Refused[] = [];
 
   constructor(options: LaneOptions) {
     this.partition = options.partition;
@@ -50,99 +60,127 @@ export class PartitionLane {
     this.#signal = AbortSignal.any([this.#ended.signal, options.partition.signal]);
     this.#patience = {
       ...options.patience,
-      failed: (error, pause) => {
-        this.#failing = true;
-        options.patience.failed(error, pause);
+      failed: (error, backoffMs) => {
+        this.#retrying = true;
+        options.patience.failed(error, backoffMs);
       },
       recovered: () => {
-        this.#failing = false;
+        this.#retrying = false;
         options.patience.recovered();
       },
     };
   }
 
-  /** Nothing of it counts any more: it was given up, or taken away. */
+  /** True after the lane was discarded or its partition was revoked. */
   get over(): boolean {
     return this.#signal.aborted;
   }
 
-  /** Opened with the first records: `convert` is told from which offset on the target wants them, and called until it succeeds. */
-  write(
+  /**
+   * Delivers one batch. The first call opens the writer.
+   *
+   * @param next the offset after the batch
+   * @param convert converts the batch from the given offset on
+   * @param raw returns the original bytes of a record, for its dead letter
+   */
+  async write(
     next: number,
     convert: (from: number) => Promise<Converted>,
     raw: (record: SinkRecord) => Refused['record'],
-  ) {
-    return this.#exclusively(async () => {
-      this.#writer ??= await tryUntilDone(this.#patience, this.#signal, () =>
-        this.#options.open(this.#signal),
-      );
-      const writer = this.#writer;
-      const { records, refused } = await tryUntilDone(this.#patience, this.#signal, () =>
-        convert(writer.position),
-      );
-      // What is in front of a record that ends the connector is brought, and committed up to it: whoever skips it skips nothing else.
-      const last = this.#options.deadLetters.allowed ? undefined : refused[0];
-      const end = last?.record.offset ?? next;
-      const waiting = last === undefined ? [...refused] : [];
-      const letGo = (): Promise<void> => this.#options.deadLetters.take(waiting.splice(0));
-      await letGo();
-      this.#unsettled = true;
-      const refuse: Refuse = (record, why) => waiting.push({ record: raw(record), why, stage: 'TASK_PUT' });
-      await writer.take(
-        last === undefined ? records : records.filter(({ offset }) => offset < end),
-        end,
-        refuse,
-        letGo,
-      );
-      await letGo();
-      const durable = await tryUntilDone(this.#patience, this.#signal, () => writer.settle(false));
-      await letGo();
-      this.#unsettled = false;
-      this.#reached(durable);
-      if (last !== undefined) await this.#options.deadLetters.take([last]);
+  ): Promise<void> {
+    const fatal = await this.#use(async () => {
+      const writer = (this.#writer ??= await this.#retry(() => this.#options.open(this.#signal)));
+      const { records, refused } = await this.#retry(() => convert(writer.position));
+      // The records before a fatal one are still delivered and committed, so that an operator can skip exactly one.
+      const first = this.#options.deadLetters.allowed ? undefined : refused[0];
+      const end = first?.record.offset ?? next;
+      if (first === undefined) this.#rejected = this.#rejected.concat(refused);
+      await this.#flushDeadLetters();
+      const reject: Refuse = (record, why) =>
+        void this.#rejected.push({ record: raw(record), why, stage: 'TASK_PUT' });
+      const accepted = first === undefined ? records : records.filter(({ offset }) => offset < end);
+      try {
+        await writer.take(accepted, end, reject, () => this.#flushDeadLetters());
+      } catch (error) {
+        // The writer may hold a part of the batch, so the retry needs a new writer.
+        throw error instanceof RetriableError ? new ReadAgain(error.message, { cause: error }) : error;
+      }
+      await this.#flushDeadLetters();
+      await this.#reach(await this.#retry(() => writer.settle(false)));
+      return first;
     });
+    if (fatal !== undefined) await this.#options.deadLetters.take([fatal], this.#patience, this.#signal);
   }
 
-  /** Time has passed. What is at work looks for itself. */
+  /** Flushes what has become due. Does nothing while another operation runs, because that one flushes too. */
   async tick(): Promise<void> {
-    if (this.#working > 0 || this.#unsettled) return;
-    await this.#exclusively(async () => {
-      const writer = this.#writer;
-      if (writer === undefined) return;
-      this.#reached(await tryUntilDone(this.#patience, this.#signal, () => writer.settle(false)));
-    });
+    const writer = this.#writer;
+    if (this.#pending > 0 || writer === undefined || this.over) return;
+    await this.#use(async () => this.#reach(await this.#retry(() => writer.settle(false))));
   }
 
-  /** The partition goes: what can be brought to the target is, within the time there is. A target that fails now is not waited for. */
+  /**
+   * Flushes everything before the partition is revoked. Does not retry, and does not wait past the deadline.
+   *
+   * @throws what the writer throws
+   */
   async end(deadline: AbortSignal): Promise<void> {
-    if (this.#failing) this.#ended.abort(new Error('the partition is given up'));
-    const last = this.#exclusively(async () => {
-      if (this.#writer === undefined || this.#unsettled || this.#signal.aborted) return;
-      this.#reached(await this.#writer.settle(true));
+    if (this.#retrying) this.#ended.abort(new Error('the partition is being revoked'));
+    if (this.#failure !== undefined) return;
+    const flush = this.#use(async () => {
+      if (this.#writer !== undefined) await this.#reach(await this.#writer.settle(true));
     });
-    await Promise.race([last.catch(() => {}), aborted(deadline)]);
+    await Promise.race([flush, aborted(deadline)]);
   }
 
-  /** Nothing of it counts any more. */
+  /** Drops everything that is not in the destination. */
   async discard(): Promise<void> {
-    if (!this.#ended.signal.aborted) this.#ended.abort(new Error('the partition has gone'));
-    await this.#exclusively(async () => this.#writer?.discard()).catch(() => {});
+    if (!this.#ended.signal.aborted) this.#ended.abort(new Error('the partition was revoked'));
+    await this.#enqueue(async () => {
+      const writer = this.#writer;
+      this.#writer = undefined;
+      await writer?.discard();
+    }).catch(() => {});
   }
 
-  #reached(durable: number): void {
+  async #reach(durable: number): Promise<void> {
+    await this.#flushDeadLetters();
     if (durable > this.durable) this.durable = durable;
   }
 
-  #exclusively<T>(work: () => Promise<T>): Promise<T> {
-    this.#working++;
-    const turn = this.#turn.then(work).finally(() => this.#working--);
-    this.#turn = turn.catch(() => {});
-    return turn;
+  async #flushDeadLetters(): Promise<void> {
+    if (this.#rejected.length === 0) return;
+    await this.#options.deadLetters.take(this.#rejected, this.#patience, this.#signal);
+    this.#rejected = [];
+  }
+
+  #retry<T>(attempt: () => Promise<T>): Promise<T> {
+    return tryUntilDone(this.#patience, this.#signal, attempt);
+  }
+
+  /** Runs an operation on the writer, unless an earlier one has failed. */
+  #use<T>(operation: () => Promise<T>): Promise<T> {
+    return this.#enqueue(async () => {
+      if (this.#failure !== undefined) throw this.#failure.error;
+      this.#signal.throwIfAborted();
+      try {
+        return await operation();
+      } catch (error) {
+        this.#failure = { error };
+        throw error;
+      }
+    });
+  }
+
+  #enqueue<T>(operation: () => Promise<T>): Promise<T> {
+    this.#pending++;
+    const result = this.#queue.then(operation).finally(() => this.#pending--);
+    this.#queue = result.catch(() => {});
+    return result;
   }
 }
 
-/** Resolves when it is. */
-export function aborted(signal: AbortSignal): Promise<void> {
+function aborted(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     if (signal.aborted) resolve();
     else signal.addEventListener('abort', () => resolve(), { once: true });

@@ -1,54 +1,89 @@
-// Tries something until it succeeds, with pauses that grow: a target that is away is waited for, not given up.
+// Retries an operation with exponential backoff while the destination is unavailable.
+//
+// Invariants: only a RetriableError is retried. Any other error could be a bug, and retrying it would stall the
+// task while its status looks healthy.
 
+import { KafkaError } from '@moldau/client';
 import type { Clock, Random } from '@moldau/runtime';
-import { ConnectorFailure, ReadAgain } from '../connector.ts';
+import { ConnectorFailure, RetriableError } from '../connector.ts';
 
+/** A retry policy. */
 export interface Patience {
   readonly clock: Clock;
   readonly random: Random;
-  /** ms for which it is tried again; -1: for ever. */
+  /** How long to retry, in ms. -1 means forever. */
   readonly lasts: number;
-  /** ms, the longest pause. */
+  /** Maximum backoff, in ms. */
   readonly longest: number;
-  /** Called before each pause. */
-  readonly failed: (error: unknown, pause: number) => void;
-  /** Called when it has succeeded after a failure. */
+  /** Called before each backoff. */
+  readonly failed: (error: unknown, backoffMs: number) => void;
+  /** Called when an attempt succeeds after a failure. */
   readonly recovered: () => void;
 }
 
-const FIRST_PAUSE_MS = 100;
+const INITIAL_BACKOFF_MS = 100;
 
-/** @throws ConnectorFailure and ReadAgain at once; ConnectorFailure when time is over; the signal's reason when it is aborted */
+/** The retry state of one operation. The retry timeout starts when it is created. */
+export class Backoff {
+  readonly #policy: Patience;
+  readonly #start: number;
+  #failures = 0;
+
+  constructor(policy: Patience) {
+    this.#policy = policy;
+    this.#start = policy.clock.monotonic();
+  }
+
+  /**
+   * Reports a failure and waits until the next attempt is due, or until the signal is aborted.
+   *
+   * @throws ConnectorFailure when errors.retry.timeout has expired
+   */
+  async wait(error: unknown, signal: AbortSignal): Promise<void> {
+    const { clock, random, lasts, longest, failed } = this.#policy;
+    const jitter = 0.8 + random.integer(401) / 1000;
+    const ms = Math.min(longest, INITIAL_BACKOFF_MS * 2 ** Math.min(this.#failures++, 30)) * jitter;
+    if (lasts >= 0 && clock.monotonic() - this.#start + ms > lasts)
+      throw new ConnectorFailure(
+        `${sentence(messageOf(error))} It was tried for ${lasts} ms (errors.retry.timeout).`,
+        { cause: error },
+      );
+    failed(error, ms);
+    await pauseFor(clock, ms, signal);
+  }
+}
+
+/**
+ * Calls `attempt` until it succeeds.
+ *
+ * @throws any error other than a RetriableError immediately; ConnectorFailure when errors.retry.timeout has
+ *   expired; the signal's reason when it is aborted
+ */
 export async function tryUntilDone<T>(
   patience: Patience,
   signal: AbortSignal,
   attempt: () => Promise<T>,
 ): Promise<T> {
-  const { clock, random, lasts, longest } = patience;
-  const begin = clock.monotonic();
-  for (let failures = 0; ;) {
+  const backoff = new Backoff(patience);
+  for (let retried = false; ; retried = true) {
     signal.throwIfAborted();
     try {
       const result = await attempt();
-      if (failures > 0) patience.recovered();
+      if (retried) patience.recovered();
       return result;
     } catch (error) {
-      if (error instanceof ConnectorFailure || error instanceof ReadAgain) throw error;
+      if (!(error instanceof RetriableError)) throw error;
       signal.throwIfAborted();
-      const pause =
-        Math.min(longest, FIRST_PAUSE_MS * 2 ** Math.min(failures, 30)) * (0.8 + random.integer(401) / 1000);
-      if (lasts >= 0 && clock.monotonic() - begin + pause > lasts)
-        throw new ConnectorFailure(
-          `${sentence(messageOf(error))} It was tried for ${lasts} ms (errors.retry.timeout).`,
-          {
-            cause: error,
-          },
-        );
-      failures++;
-      patience.failed(error, pause);
-      await pauseFor(clock, pause, signal);
+      await backoff.wait(error, signal);
     }
   }
+}
+
+const UNAVAILABLE: ReadonlySet<string> = new Set(['TIMED_OUT', 'CONNECTION_FAILED', 'BUFFER_FULL']);
+
+/** True if a call of the Kafka client failed because the cluster is unavailable. */
+export function isRetriableKafkaError(error: unknown): boolean {
+  return error instanceof KafkaError && (error.retriable || UNAVAILABLE.has(error.code));
 }
 
 /** Resolves after `ms`, or when the signal is aborted. */
@@ -65,9 +100,9 @@ export function pauseFor(clock: Clock, ms: number, signal: AbortSignal): Promise
   });
 }
 
-/** With the innermost cause, which says what the system said, unless it has been said. */
+/** Returns the error's message, followed by that of its root cause unless it already contains it. */
 export function messageOf(error: unknown): string {
-  // Several addresses of one name that all fail.
+  // Node reports a failed connection to a host with several addresses this way.
   if (error instanceof AggregateError && error.message === '' && error.errors.length > 0)
     return messageOf(error.errors[0]);
   if (!(error instanceof Error)) return String(error);
@@ -77,7 +112,7 @@ export function messageOf(error: unknown): string {
   return error.message.includes(why) ? error.message : `${error.message}: ${why}`;
 }
 
-/** With a full stop: something follows. */
+/** Appends a full stop if the text has none. */
 export function sentence(text: string): string {
   return /[.!?]$/.test(text) ? text : `${text}.`;
 }

@@ -4,8 +4,8 @@
 
 import type { ConsumerRecord } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/consumer/record-source.ts';
-import { ConnectorFailure, type SinkRecord } from '../connector.ts';
-import { type Converter, ConverterWaits } from '../converters/converter.ts';
+import { ConnectorFailure, RetriableError, type SinkRecord } from '../connector.ts';
+import type { Converter } from '../converters/converter.ts';
 import { HeaderList } from '../data/header-list.ts';
 import type { Data } from '../data/schema.ts';
 import type { Conversion } from '../plan-conversion.ts';
@@ -17,7 +17,12 @@ export type RawConsumerRecord = ConsumerRecord<string, Uint8Array | null, Uint8A
 
 const NOTHING: Data = { schema: undefined, value: null };
 
-/** Converts those from offset `from` on. @throws ConverterWaits, ConnectorFailure (rejects): nothing can be said of the records then */
+/**
+ * Converts the records from offset `from` on. As in Kafka Connect, any other error of a converter or transform is
+ * the record's fault.
+ *
+ * @throws RetriableError or ConnectorFailure, for example from a schema registry
+ */
 export async function readRecords(
   records: readonly RawConsumerRecord[],
   from: number,
@@ -41,7 +46,7 @@ export async function readRecords(
         transform === undefined ? sinkRecord(record, key, value) : transformed(record, key, value, transform);
       if (made !== undefined) converted.push(made);
     } catch (why) {
-      if (why instanceof ConverterWaits || why instanceof ConnectorFailure) throw why;
+      if (why instanceof RetriableError || why instanceof ConnectorFailure) throw why;
       refused.push({ record: raw(record), why, stage });
     }
   }

@@ -1,11 +1,14 @@
-// One member of a sink's consumer group: reads, converts, hands over, commits.
+// One member of a sink's consumer group: reads records, converts them, delivers them and commits offsets.
 //
-//     consumer ──take──> held ──convert──> PartitionLane ──> done, released: the next records of the partition may come
+//     consumer ──take──> held ──convert──> PartitionLane ──> released: the partition's next batch may follow
 //                                               │ durable
-//     every offset.flush.interval.ms, and before a partition goes: <┘ commit
+//     every offset.flush.interval.ms, and before a revocation: <┘ commit
 //
-// Must stay true: what is committed is in the target (at least once); a partition whose target is slow is held, so that memory is bounded by `buffer.memory` and by
-// what the target gathers; partitions do not wait for each other.
+// Invariants:
+// - A committed offset is durable in the destination (at-least-once delivery).
+// - A partition is held while its batch is in flight, so memory is bounded by buffer.memory plus the writers' buffers.
+// - A slow partition does not block the others.
+// - A failure is retried with a visible status, or fails the task. It is never retried silently.
 
 import type { Consumer, Kafka, OwnedPartition, TakenRecords, TopicPartition } from '@moldau/client';
 import type { Timer } from '@moldau/runtime';
@@ -14,12 +17,13 @@ import {
   type GatheringTarget,
   type PartitionWriter,
   ReadAgain,
+  RetriableError,
   type SinkRecord,
 } from '../connector.ts';
 import type { Conversion } from '../plan-conversion.ts';
 import { DeadLetters, type Refused } from './dead-letters.ts';
-import { aborted, PartitionLane } from './partition-lane.ts';
-import { messageOf, type Patience, sentence } from './patience.ts';
+import { PartitionLane } from './partition-lane.ts';
+import { Backoff, isRetriableKafkaError, messageOf, type Patience, sentence } from './patience.ts';
 import { type RawConsumerRecord, readRecords } from './read-records.ts';
 import type { SinkSettings } from './sink-settings.ts';
 
@@ -34,16 +38,22 @@ export interface SinkTaskOptions {
   readonly conversion: Conversion;
   readonly batchSize: number;
   readonly target: GatheringTarget;
-  /** ms after which others get the partitions of a process that was killed. Default: 10,000. */
+  /** Time after which the partitions of a killed process are reassigned, in ms. Default: 10,000. */
   readonly sessionTimeout?: number | undefined;
   readonly tell: (level: 'info' | 'warn', message: string) => void;
 }
 
+interface Rewind {
+  readonly offset: number;
+  readonly backoff: Backoff;
+  error: string | undefined;
+}
+
 const TICK_MS = 1000;
-/** Trouble that goes on is told again after so long. */
-const TELL_AGAIN_MS = 60_000;
-/** Of the time that closing the client may take: the rest is for leaving the group. */
-const OF_CLOSING = 0.6;
+/** Interval at which a persistent error is logged again. */
+const LOG_INTERVAL_MS = 60_000;
+/** Fraction of the client's close timeout that flushing may use. The rest is for leaving the group. */
+const FLUSH_FRACTION = 0.6;
 
 export class SinkTask {
   readonly #options: SinkTaskOptions;
@@ -53,12 +63,16 @@ export class SinkTask {
   readonly #ending = new AbortController();
   readonly #working = new Set<Promise<void>>();
   #failure: unknown;
-  /** Of the target. */
-  #trouble: string | undefined;
-  /** What keeps records from coming: no such topic, no broker. */
-  #waitsFor: string | undefined;
-  /** When trouble was logged last. */
-  #toldAt = 0;
+  /** The last error of each partition that is being retried. */
+  readonly #errors = new Map<string, string>();
+  /** Partitions that were rewound and have made no progress since. */
+  readonly #rewinds = new Map<string, Rewind>();
+  /** Wakes the read loop when it waits for max.in.flight.requests. */
+  #wake: (() => void) | undefined;
+  /** Why the consumer is stalled, for example a missing topic. */
+  #stalled: string | undefined;
+  /** When an error was last logged. */
+  #loggedAt = 0;
   #records = 0;
   readonly #topics = new Set<string>();
   #committedAt = 0;
@@ -78,7 +92,7 @@ export class SinkTask {
       bufferBytes: settings['buffer.memory'],
       sessionTimeout,
       heartbeatInterval: sessionTimeout / 4,
-      // With KIP-848 the brokers alone say how long a session is.
+      // With KIP-848 only the broker can set the session timeout.
       protocol: 'classic',
     });
     this.#deadLetters = new DeadLetters({
@@ -90,24 +104,25 @@ export class SinkTask {
     });
   }
 
-  /** Records that were handed to the target, and those passed over. */
+  /** Numbers of consumed and of skipped records. */
   get counts(): { readonly records: number; readonly passedOver: number } {
     return { records: this.#records, passedOver: this.#deadLetters.count };
   }
 
-  /** What keeps it from going on now. */
+  /** The error that currently blocks progress, if any. */
   get trouble(): string | undefined {
-    return this.#trouble ?? this.#waitsFor;
+    const rewind = this.#rewinds.values().find(({ error }) => error !== undefined);
+    return this.#errors.values().next().value ?? rewind?.error ?? this.#stalled;
   }
 
-  /** The topics of records that it was given since this was asked last. */
+  /** Returns the topics that were consumed since the previous call. */
   takeTopics(): readonly string[] {
     const taken = [...this.#topics];
     this.#topics.clear();
     return taken;
   }
 
-  /** How many records wait for it, as far as is known. */
+  /** Number of records that are not durable in the destination yet, as of the last fetch. */
   get lag(): number {
     return this.#consumer.lag.reduce((sum, { topic, partition, endOffset }) => {
       const lane = this.#lanes.get(`${topic}:${partition}`);
@@ -115,17 +130,18 @@ export class SinkTask {
     }, 0);
   }
 
-  /** Works until `close`. @throws what it cannot go on after */
+  /** Runs until `close`. @throws the error that failed the task */
   async run(): Promise<void> {
     const { source } = this.#consumer;
-    const stop = source.onRevoke((partitions, deadline) => this.#giveUp(partitions, deadline));
+    const stop = source.onRevoke((partitions, deadline) => this.#revoke(partitions, deadline));
+    this.#ending.signal.addEventListener('abort', () => this.#wake?.(), { once: true });
     this.#tickLater();
     try {
       await this.#take();
-      const left = this.#options.kafka.cluster.closeTimeout * OF_CLOSING;
+      const left = this.#options.kafka.cluster.closeTimeout * FLUSH_FRACTION;
       const deadline = new AbortController();
       const timer = this.#options.kafka.cluster.clock.setTimer(left, () => deadline.abort());
-      await this.#giveUp(
+      await this.#revoke(
         [...this.#lanes.values()].map((lane) => lane.partition),
         deadline.signal,
       );
@@ -138,7 +154,7 @@ export class SinkTask {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  /** Ends `run`, in good order. */
+  /** Makes `run` flush, commit and return. */
   close(): void {
     this.#ending.abort(new Error('the connector is closed'));
   }
@@ -159,54 +175,94 @@ export class SinkTask {
       source.hold(taken.partition);
       const work = this.#deliver(taken)
         .catch((error: unknown) => this.#fail(error))
-        .finally(() => this.#working.delete(work));
+        .finally(() => {
+          this.#working.delete(work);
+          this.#wake?.();
+        });
       this.#working.add(work);
-      // A target that is away must not keep it from ending.
-      if (this.#working.size >= settings['max.in.flight.requests'])
-        await Promise.race([...this.#working, aborted(signal)]);
+      // Closing also wakes the loop, so an unavailable destination cannot block the shutdown.
+      if (this.#working.size >= settings['max.in.flight.requests'] && !signal.aborted)
+        await new Promise<void>((resolve) => (this.#wake = resolve));
     }
   }
 
   async #deliver(taken: Taken): Promise<void> {
     const { partition, nextOffset, records } = taken;
     const { source } = this.#consumer;
+    const lane = this.#laneOf(partition, records[0]?.offset ?? nextOffset);
+    let byOffset: Map<number, RawConsumerRecord> | undefined;
+    const raw = ({ offset }: SinkRecord): Refused['record'] => {
+      byOffset ??= new Map(records.map((record) => [record.offset, record]));
+      return source.raw(byOffset.get(offset)!);
+    };
+    const convert = (from: number): ReturnType<typeof readRecords> =>
+      readRecords(records, from, this.#options.conversion, (record) => source.raw(record));
     try {
-      const lane = this.#laneOf(partition, records[0]?.offset ?? nextOffset);
-      const byOffset = (record: SinkRecord): Refused['record'] =>
-        source.raw(records.find(({ offset }) => offset === record.offset)!);
-      const convert = (from: number): ReturnType<typeof readRecords> =>
-        readRecords(records, from, this.#options.conversion, (record) => source.raw(record));
-      await lane.write(nextOffset, convert, byOffset);
+      await lane.write(nextOffset, convert, raw);
     } catch (error) {
-      return this.#troubled(partition, error);
+      return this.#onError(lane, error);
     }
+    this.#checkProgress(lane);
     this.#records += records.length;
     this.#topics.add(partition.topic);
-    // Its bytes are free from here on; what is committed is another matter.
+    // This frees the fetch buffer. It does not commit.
     source.done(partition, nextOffset);
     source.release(partition);
   }
 
-  /** Of a partition that is ours no more nothing matters. */
-  #troubled(partition: OwnedPartition, error: unknown): void {
-    const lane = this.#lanes.get(nameOf(partition));
-    if (lane === undefined || lane.partition !== partition || lane.over) return;
-    if (error instanceof ReadAgain) this.#consumer.source.rewind(partition, lane.durable);
+  #onError(lane: PartitionLane, error: unknown): void {
+    // The errors of a revoked partition are irrelevant, because its next owner starts from the committed offset.
+    if (lane.over) return;
+    if (error instanceof ReadAgain) this.#rewind(lane, error).catch((fatal: unknown) => this.#fail(fatal));
     else this.#fail(error);
+  }
+
+  /** Discards the lane's writer and reads the partition again from its last durable offset. */
+  async #rewind(lane: PartitionLane, error: ReadAgain): Promise<void> {
+    const { source } = this.#consumer;
+    const { partition } = lane;
+    const name = nameOf(partition);
+    source.hold(partition);
+    await lane.discard();
+    this.#checkProgress(lane);
+    const previous = this.#rewinds.get(name);
+    const failed = (cause: unknown): void => {
+      this.#warnRetry(cause);
+      rewind.error = messageOf(cause);
+    };
+    const rewind: Rewind = previous ?? {
+      offset: lane.durable,
+      backoff: new Backoff({ ...this.#retryPolicy(name), failed }),
+      error: undefined,
+    };
+    if (partition.signal.aborted) return;
+    this.#rewinds.set(name, rewind);
+    if (previous !== undefined || error.cause instanceof RetriableError)
+      await rewind.backoff.wait(error, AbortSignal.any([partition.signal, this.#ending.signal]));
+    if (!this.#ending.signal.aborted) source.rewind(partition, lane.durable);
+  }
+
+  #checkProgress({ partition, durable }: PartitionLane): void {
+    if (this.#rewinds.size === 0) return;
+    const rewind = this.#rewinds.get(nameOf(partition));
+    if (rewind === undefined || durable <= rewind.offset) return;
+    this.#rewinds.delete(nameOf(partition));
+    if (rewind.error !== undefined) this.#recovered();
   }
 
   #laneOf(partition: OwnedPartition, begin: number): PartitionLane {
     const name = nameOf(partition);
     const there = this.#lanes.get(name);
     if (there?.partition === partition) return there;
-    // Its position was moved, or it was away and has come back.
+    // The partition was rewound, or revoked and assigned again.
     void there?.discard();
+    this.#errors.delete(name);
     const { topic, partition: number } = partition;
     const lane = new PartitionLane({
       partition,
       begin,
       open: (signal) => this.#open({ topic, partition: number }, signal),
-      patience: this.#patience(),
+      patience: this.#retryPolicy(name),
       deadLetters: this.#deadLetters,
     });
     this.#lanes.set(name, lane);
@@ -216,69 +272,83 @@ export class SinkTask {
   async #open(partition: TopicPartition, signal: AbortSignal): Promise<PartitionWriter> {
     const writer = await this.#options.target.openPartition(partition, signal);
     if (writer.position === 0) return writer;
-    const [end] = await this.#consumer.endOffsets([partition], { signal });
-    // All that is written from now on would be taken for what the target has.
+    const [end] = await this.#consumer.endOffsets([partition], { signal }).catch((error: unknown) => {
+      throw isRetriableKafkaError(error) ? new RetriableError(messageOf(error), { cause: error }) : error;
+    });
+    // New records would be skipped as duplicates.
     if (end !== undefined && end.offset < writer.position)
       throw new ConnectorFailure(
-        `The target has ${partition.topic}-${partition.partition} up to offset ${writer.position}, but the topic ends at ${end.offset}: it was deleted and made anew. Let the connector write to another place.`,
+        `The target has ${partition.topic}-${partition.partition} up to offset ${writer.position}, but the topic ends at ${end.offset}: it was deleted and recreated. Configure another destination.`,
       );
     return writer;
   }
 
-  #patience(): Patience {
-    const { settings, kafka, tell } = this.#options;
+  #retryPolicy(partition: string): Patience {
+    const { settings, kafka } = this.#options;
     return {
       clock: kafka.cluster.clock,
       random: kafka.cluster.random,
       lasts: settings['errors.retry.timeout'],
       longest: settings['errors.retry.delay.max.ms'],
       failed: (error) => {
-        this.#warn(
-          this.#trouble === undefined,
-          `${sentence(messageOf(error))} It is tried again until it succeeds.`,
-        );
-        this.#trouble = messageOf(error);
+        this.#warnRetry(error);
+        this.#errors.set(partition, messageOf(error));
       },
       recovered: () => {
-        if (this.#trouble !== undefined) tell('info', 'the target works again');
-        this.#trouble = undefined;
+        if (this.#errors.delete(partition)) this.#recovered();
       },
     };
   }
 
-  /** However often something is tried, and of however many partitions. */
-  #warn(isNew: boolean, message: string): void {
-    const now = this.#options.kafka.cluster.clock.monotonic();
-    if (!isNew && now - this.#toldAt < TELL_AGAIN_MS) return;
-    this.#options.tell('warn', message);
-    this.#toldAt = now;
+  #warnRetry(error: unknown): void {
+    this.#warn(this.trouble === undefined, `${sentence(messageOf(error))} It is retried until it succeeds.`);
   }
 
-  #lookAtConsumer(): void {
+  #recovered(): void {
+    if (this.trouble === undefined) this.#options.tell('info', 'the target works again');
+  }
+
+  /** Logs a warning, rate-limited across retries and partitions. */
+  #warn(isNew: boolean, message: string): void {
+    const now = this.#options.kafka.cluster.clock.monotonic();
+    if (!isNew && now - this.#loggedAt < LOG_INTERVAL_MS) return;
+    this.#options.tell('warn', message);
+    this.#loggedAt = now;
+  }
+
+  #checkConsumer(): void {
     const { status } = this.#consumer;
     const why = status.state === 'stalled' ? status.why : undefined;
-    if (why !== undefined) this.#warn(this.#waitsFor === undefined, `${sentence(why)} It is waited for.`);
-    this.#waitsFor = why;
+    if (why !== undefined) this.#warn(this.#stalled === undefined, `${sentence(why)} It is waited for.`);
+    this.#stalled = why;
   }
 
   #tickLater(): void {
     this.#timer = this.#options.kafka.cluster.clock.setTimer(TICK_MS, () => {
-      this.#lookAtConsumer();
+      this.#checkConsumer();
       for (const lane of this.#lanes.values())
-        lane.tick().catch((error: unknown) => this.#troubled(lane.partition, error));
+        lane.tick().then(
+          () => this.#checkProgress(lane),
+          (error: unknown) => this.#onError(lane, error),
+        );
       const now = this.#options.kafka.cluster.clock.monotonic();
       if (now - this.#committedAt >= this.#options.settings['offset.flush.interval.ms']) {
         this.#committedAt = now;
-        // Who coordinates the group may have moved: the next time will do.
+        // The coordinator may have moved. The next interval commits again.
         void this.#commit([...this.#lanes.values()]).catch(() => {});
       }
       if (!this.#ending.signal.aborted) this.#tickLater();
     });
   }
 
-  async #giveUp(partitions: readonly TopicPartition[], deadline: AbortSignal): Promise<void> {
+  async #revoke(partitions: readonly TopicPartition[], deadline: AbortSignal): Promise<void> {
     const lanes = partitions.flatMap((partition) => this.#lanes.get(nameOf(partition)) ?? []);
-    await Promise.all(lanes.map((lane) => lane.end(deadline)));
+    const flush = (lane: PartitionLane): Promise<void> =>
+      lane.end(deadline).catch((error: unknown) => {
+        // After a temporary failure, the next owner of the partition delivers the records.
+        if (!(lane.over || error instanceof RetriableError || error instanceof ReadAgain)) this.#fail(error);
+      });
+    await Promise.all(lanes.map(flush));
     await this.#commit(lanes, deadline).catch((error: unknown) =>
       this.#options.tell(
         'warn',
@@ -286,13 +356,13 @@ export class SinkTask {
       ),
     );
     for (const lane of lanes) {
-      this.#lanes.delete(nameOf(lane.partition));
+      for (const state of [this.#lanes, this.#errors, this.#rewinds]) state.delete(nameOf(lane.partition));
       void lane.discard();
     }
   }
 
   async #commit(lanes: readonly PartitionLane[], signal?: AbortSignal): Promise<void> {
-    // One that is not ours any more would have all others refused.
+    // One revoked partition would fail the whole commit.
     const moved = lanes.filter(
       ({ partition, durable, committed }) => !partition.signal.aborted && durable > committed,
     );

@@ -98,6 +98,6 @@ void test('says who does not answer', async () => {
   server.close();
   await assert.rejects(
     storeOf(`http://127.0.0.1:${port}`).list('x'),
-    /^Error: HDFS at http:\/\/127.0.0.1:\d+ \("hdfs.url"\) cannot be reached: .*ECONNREFUSED/,
+    /^RetriableError: HDFS at http:\/\/127.0.0.1:\d+ \("hdfs.url"\) cannot be reached: .*ECONNREFUSED/,
   );
 });

@@ -7,6 +7,7 @@
 import { openAsBlob } from 'node:fs';
 import { randomUUID } from 'node:crypto';
 import type { FileStore } from '../../archive/file-store.ts';
+import { RetriableError } from '../../connector.ts';
 import { type HttpTarget, refuseLogin, request } from '../http-request.ts';
 import { sendFile } from './send-file.ts';
 
@@ -43,14 +44,14 @@ export class WebHdfsStore implements FileStore {
     if (await this.#rename(from, to)) return;
     // Done before, by us or by whoever had the partition.
     if ((await this.#exists(to)) && !(await this.#exists(from))) return;
-    throw new Error(`HDFS does not give ${from} the name ${to}`);
+    throw new RetriableError(`HDFS does not give ${from} the name ${to}`);
   }
 
   async claim(path: string, content: Uint8Array): Promise<boolean> {
     const draft = `${path}.${randomUUID()}.draft`;
     await this.#create(draft, new Blob([content as Uint8Array<ArrayBuffer>]));
     if (await this.#rename(draft, path)) return true;
-    if (!(await this.#exists(path))) throw new Error(`HDFS does not give ${draft} the name ${path}`);
+    if (!(await this.#exists(path))) throw new RetriableError(`HDFS does not give ${draft} the name ${path}`);
     await this.remove([draft]);
     return false;
   }
@@ -123,6 +124,6 @@ export class WebHdfsStore implements FileStore {
     const said = await response.text();
     const reason = /"message"\s*:\s*"((?:[^"\\]|\\.)*)"/.exec(said)?.[1]?.split('\\n')[0];
     const what = reason ?? otherwise ?? `answers ${response.status}: ${said.slice(0, 200)}`;
-    throw new Error(`HDFS, asked for ${this.#pathOf(path)}: ${what}`);
+    throw new RetriableError(`HDFS, asked for ${this.#pathOf(path)}: ${what}`);
   }
 }

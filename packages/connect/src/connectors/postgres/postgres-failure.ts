@@ -1,6 +1,6 @@
 // What an error of PostgreSQL means for a sink: to be tried again, the end of the connector with the setting to change, or the fault of a record.
 
-import { ConnectorFailure, ReadAgain } from '../../connector.ts';
+import { ConnectorFailure, ReadAgain, RetriableError } from '../../connector.ts';
 import { messageOf } from '../../sink/patience.ts';
 import { SomeRefused } from '../../sink/in-halves.ts';
 
@@ -35,9 +35,9 @@ export function postgresFailure(error: unknown, place: string): Error {
       cause,
     );
   if (state === undefined)
-    return new Error(`PostgreSQL at ${place} ("connection.url") does not answer: ${said}`, cause);
+    return new RetriableError(`PostgreSQL at ${place} ("connection.url") does not answer: ${said}`, cause);
   if (PASSING.test(state))
-    return new Error(`PostgreSQL at ${place} does not take records now: ${said}`, cause);
+    return new RetriableError(`PostgreSQL at ${place} does not take records now: ${said}`, cause);
   const cure = CURES.find(([pattern]) => pattern.test(state))?.[1] ?? '';
   return new ConnectorFailure(`PostgreSQL at ${place}: ${said}. ${cure}`.trimEnd(), cause);
 }

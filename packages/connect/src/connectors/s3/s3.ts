@@ -12,7 +12,7 @@ import {
   archivePlan,
   archiveProblems,
 } from '../../archive/archive-settings.ts';
-import { ConnectorFailure, defineSink } from '../../connector.ts';
+import { ConnectorFailure, defineSink, RetriableError } from '../../connector.ts';
 import { choice, optional, secret, text, url, whole } from '../../settings/setting.ts';
 import { firstLook } from '../../sink/first-look.ts';
 import { sentence } from '../../sink/patience.ts';
@@ -69,7 +69,8 @@ export const s3 = defineSink({
       }).catch((error: unknown) => {
         bucket = undefined;
         if (!(error instanceof ObjectStoreError)) throw error;
-        if (error.code === 'UNAVAILABLE') throw new Error(`${error.message} ("store.url")`, { cause: error });
+        if (error.code === 'UNAVAILABLE')
+          throw new RetriableError(`${error.message} ("store.url")`, { cause: error });
         throw new ConnectorFailure(`${sentence(error.message)} ${CURE}`, { cause: error });
       });
     let bucket: Promise<ObjectStore> | undefined;

@@ -2,7 +2,7 @@
 
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { ConnectorFailure } from '../../connector.ts';
+import { ConnectorFailure, RetriableError } from '../../connector.ts';
 import { type HttpTarget, refuseLogin, request } from '../http-request.ts';
 
 const LOGIN = '"connection.username" and "connection.password"';
@@ -72,7 +72,7 @@ export class SearchEngine {
     const cure = response.status === 413 ? ' Lower "bulk.size.bytes".' : '';
     const place = this.#place;
     this.#at++;
-    throw new Error(
+    throw new RetriableError(
       `The search engine at ${place} answers ${response.status}: ${(await response.text()).slice(0, 300)}${cure}`,
     );
   }
@@ -81,7 +81,7 @@ export class SearchEngine {
   async #blocked(response: Response): Promise<void> {
     const said = await response.text();
     if (said.includes('cluster_block'))
-      throw new Error(`The search engine takes no records now: ${said.slice(0, 300)}`);
+      throw new RetriableError(`The search engine takes no records now: ${said.slice(0, 300)}`);
   }
 
   get #place(): string {

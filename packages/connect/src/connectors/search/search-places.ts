@@ -4,7 +4,7 @@
 //
 // Must stay true: it is asked for before the first documents, not at the start: the search engine may be away then.
 
-import { ConnectorFailure } from '../../connector.ts';
+import { ConnectorFailure, RetriableError } from '../../connector.ts';
 import type { SearchEngine } from './search-engine.ts';
 
 export interface PlacesOptions {
@@ -58,7 +58,8 @@ export class SearchPlaces {
       await this.#putTemplate(`moldau-${stream}`, JSON.stringify(template));
       refused = await make();
     }
-    if (refused !== '') throw new Error(`The search engine makes no data stream ${stream}: ${refused}`);
+    if (refused !== '')
+      throw new RetriableError(`The search engine makes no data stream ${stream}: ${refused}`);
   }
 
   async #putTemplate(name: string, body: string): Promise<void> {
@@ -70,6 +71,8 @@ export class SearchPlaces {
         `The search engine refuses the template ("template.file"): ${said.slice(0, 300)}`,
       );
     if (!response.ok)
-      throw new Error(`The search engine answers ${response.status} to a template: ${said.slice(0, 300)}`);
+      throw new RetriableError(
+        `The search engine answers ${response.status} to a template: ${said.slice(0, 300)}`,
+      );
   }
 }

@@ -4,7 +4,7 @@
 
 import { READABLE, toPayload } from '../../data/payload.ts';
 import type { Clock } from '@moldau/runtime';
-import { ConnectorFailure, defineSink, type SinkRecord } from '../../connector.ts';
+import { ConnectorFailure, defineSink, type SinkRecord, RetriableError } from '../../connector.ts';
 import {
   anyText,
   flag,
@@ -118,7 +118,7 @@ async function send(
   refuseLogin(target, response, '"http.headers.authorization" and "signature.secret"');
   const { status } = response;
   const said = `The receiver at ${new URL(target.url).origin} answers ${status}: ${(await response.text()).slice(0, 300)}`;
-  if (status >= 500 || [408, 425, 429].includes(status)) throw new Error(said);
+  if (status >= 500 || [408, 425, 429].includes(status)) throw new RetriableError(said);
   if (status < 400 || [404, 405, 410].includes(status))
     throw new ConnectorFailure(`${said} Check "http.url".`);
   throw new SomeRefused(said);

@@ -1,0 +1,167 @@
+// How the sink runtime classifies failures, on a real broker.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { connect, type Kafka } from '@moldau/client';
+import { startBroker } from '@moldau/testing';
+import {
+  defineSink,
+  type GatheringTarget,
+  type PartitionWriter,
+  ReadAgain,
+  RecordError,
+  type RecordTarget,
+  RetriableError,
+} from '../connector.ts';
+import { runConnectors, type RunningConnectors } from '../run-connectors.ts';
+
+const TOLERANT = { 'errors.tolerance': 'all', 'errors.deadletterqueue.topic.name': 'letters' };
+
+function run(kafka: Kafka, target: RecordTarget | GatheringTarget, config = {}): Promise<RunningConnectors> {
+  return runConnectors({
+    kafka,
+    own: [defineSink({ name: 'own', doc: 'for the test', settings: {}, open: () => target })],
+    connectors: {
+      shop: { 'connector.class': 'own', topics: 'clicks', 'value.converter': 'string', ...config },
+    },
+  });
+}
+
+async function send(kafka: Kafka, ...values: readonly string[]): Promise<void> {
+  const records = values.map((value) => ({ key: null, value: Buffer.from(value) }));
+  await kafka.producer().sendMany('clicks', records);
+}
+
+async function until(done: () => boolean): Promise<void> {
+  while (!done()) await new Promise((resolve) => setTimeout(resolve, 5));
+}
+
+async function firstLetter(kafka: Kafka) {
+  const assign = [{ topic: 'letters', partition: 0 }];
+  for await (const letter of kafka.consumer({ assign, from: 'earliest' })) return letter;
+  throw new Error('the consumer was closed');
+}
+
+const committed = async (kafka: Kafka): Promise<number | undefined> =>
+  (await kafka.admin.groups.committed('connect-shop'))[0]?.offset;
+
+/** A buffering sink whose writers call `hook` at each step and publish into `stored`. */
+function buffering(stored: unknown[], hook: (step: 'take' | 'settle') => void): GatheringTarget {
+  const openWriter = (): PartitionWriter => {
+    let buffer: unknown[] = [];
+    let next = 0;
+    return {
+      position: 0,
+      take: async (records, end) => {
+        buffer.push(...records.map(({ value }) => value));
+        next = end;
+        hook('take');
+      },
+      settle: async () => {
+        const consumed = buffer;
+        buffer = [];
+        hook('settle');
+        stored.push(...consumed);
+        return next;
+      },
+      discard: async () => {},
+    };
+  };
+  return { openPartition: async () => openWriter() };
+}
+
+void test('an unclassified error fails the task, and the failed writer is not flushed again', async () => {
+  await using broker = await startBroker({ topics: { clicks: 1 } });
+  await using kafka = connect({ brokers: broker.brokers });
+  await send(kafka, 'a', 'b');
+  let flushes = 0;
+  const target = buffering([], (step) => {
+    if (step === 'settle' && flushes++ === 0) throw new RangeError('out of range');
+  });
+  await using running = await run(kafka, target, TOLERANT);
+  await running.ended();
+  assert.equal(running.status[0]!.state, 'failed');
+  assert.match(running.status[0]!.trouble!, /^Unexpected error.*out of range[^]*sink-task\.test\.ts/);
+  assert.equal(flushes, 1);
+  assert.equal(await committed(kafka), undefined);
+});
+
+for (const [failing, error] of [
+  ['take', new RetriableError('disk full')],
+  ['settle', new ReadAgain('disk full', { cause: new RetriableError('disk full') })],
+] as const)
+  void test(`a retry after a failure in ${failing} starts from the records, and shows in the status`, async () => {
+    await using broker = await startBroker({ topics: { clicks: 1 } });
+    await using kafka = connect({ brokers: broker.brokers });
+    await send(kafka, 'a', 'b');
+    const stored: unknown[] = [];
+    let full = true;
+    const target = buffering(stored, (step) => {
+      if (step === failing && full) throw error;
+    });
+    await using running = await run(kafka, target);
+    await until(() => running.status[0]!.trouble === 'disk full');
+    full = false;
+    await until(() => running.status[0]!.state === 'running');
+    await running.close();
+    assert.deepEqual([stored, await committed(kafka)], [['a', 'b'], 2]);
+  });
+
+void test('repeated rewinds without progress are limited by errors.retry.timeout', async () => {
+  await using broker = await startBroker({ topics: { clicks: 1 } });
+  await using kafka = connect({ brokers: broker.brokers });
+  await send(kafka, 'a');
+  const target = buffering([], () => assert.fail(new ReadAgain('conflict')));
+  await using running = await run(kafka, target, { 'errors.retry.timeout': 0 });
+  await running.ended();
+  assert.match(running.status[0]!.trouble!, /conflict.*errors\.retry\.timeout/);
+});
+
+void test('a RecordError from write rejects only the records that cause it', async () => {
+  await using broker = await startBroker({ topics: { clicks: 1, letters: 1 } });
+  await using kafka = connect({ brokers: broker.brokers });
+  await send(kafka, 'a', 'b', 'poison', 'c');
+  const stored: unknown[] = [];
+  const write: RecordTarget['write'] = async (records) => {
+    const values = records.map(({ value }) => value);
+    if (values.includes('poison')) throw new RecordError('bad value');
+    stored.push(...values);
+  };
+  await using running = await run(kafka, { write }, TOLERANT);
+  await until(() => running.status[0]!.records === 4);
+  assert.deepEqual(stored, ['a', 'b', 'c']);
+  assert.equal((await firstLetter(kafka)).headers.text('__connect.errors.offset'), '2');
+});
+
+void test('a record that is rejected in the final flush gets its dead letter before the commit', async () => {
+  await using broker = await startBroker({ topics: { clicks: 1, letters: 1 } });
+  await using kafka = connect({ brokers: broker.brokers });
+  await send(kafka, 'a');
+  let reject: () => void;
+  const writer: PartitionWriter = {
+    position: 0,
+    take: async ([record], _next, refuse) => void (reject = () => refuse(record!, new RecordError('late'))),
+    settle: async (all) => (all ? (reject(), 1) : 0),
+    discard: async () => {},
+  };
+  await using running = await run(kafka, { openPartition: async () => writer }, TOLERANT);
+  await until(() => running.status[0]!.records === 1);
+  await running.close();
+  assert.deepEqual([running.status[0]!.passedOver, await committed(kafka)], [1, 1]);
+});
+
+for (const [config, change] of [
+  [{ 'max.message.bytes': '20000' }, /^value: kept 12500 of 100000 bytes$/],
+  [{ 'cleanup.policy': 'compact' }, /^key: was null$/],
+  [{ 'message.timestamp.before.max.ms': '60000' }, /^timestamp: was 1000$/],
+] as const)
+  void test(`a dead letter is reduced for a topic with ${Object.keys(config)[0]}`, async () => {
+    await using broker = await startBroker({ topics: { clicks: 1 } });
+    await using kafka = connect({ brokers: broker.brokers });
+    await kafka.admin.topics.create([{ topic: 'letters', partitions: 1, configs: config }]);
+    await kafka.producer().send('clicks', { key: null, value: Buffer.alloc(100_000, 'x'), timestamp: 1000 });
+    const write: RecordTarget['write'] = ([record]) => Promise.reject(new RecordError(String(record!.value)));
+    await using running = await run(kafka, { write }, TOLERANT);
+    await until(() => running.status[0]!.passedOver === 1 || running.status[0]!.state === 'failed');
+    assert.equal(running.status[0]!.trouble, undefined);
+    assert.match((await firstLetter(kafka)).headers.text('__connect.errors.truncated')!, change);
+  });
