@@ -72,7 +72,8 @@ export interface PartitionWriter {
    * records from the last durable offset on.
    *
    * @param next the offset after the last record
-   * @param refuse marks a record as permanently unwritable
+   * @param refuse marks a record as permanently unwritable. Valid until the next settle() has resolved, because
+   *   the original bytes are released then.
    * @param letGo if you reject records later, in settle(), await this before the destination's own position moves
    *   past them. It stores their dead letters, and throws if the task must fail at a rejected record.
    */

@@ -132,7 +132,7 @@ void test('a RecordError from write rejects only the records that cause it', asy
   assert.equal((await firstLetter(kafka)).headers.text('__connect.errors.offset'), '2');
 });
 
-void test('a record that is rejected in the final flush gets its dead letter before the commit', async () => {
+void test('a record is not committed if it is rejected too late for a dead letter', async () => {
   await using broker = await startBroker({ topics: { clicks: 1, letters: 1 } });
   await using kafka = connect({ brokers: broker.brokers });
   await send(kafka, 'a');
@@ -146,7 +146,7 @@ void test('a record that is rejected in the final flush gets its dead letter bef
   await using running = await run(kafka, { openPartition: async () => writer }, TOLERANT);
   await until(() => running.status[0]!.records === 1);
   await running.close();
-  assert.deepEqual([running.status[0]!.passedOver, await committed(kafka)], [1, 1]);
+  assert.deepEqual([running.status[0]!.state, await committed(kafka)], ['failed', undefined]);
 });
 
 for (const [config, change] of [
