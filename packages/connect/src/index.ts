@@ -36,6 +36,31 @@ export {
   type SourceRecord,
   type WriteContext,
 } from './connector.ts';
+export { conform } from './data/conform.ts';
+export { DataError } from './data/data-error.ts';
+export { ExactNumber } from './data/exact-number.ts';
+export { inferSchema } from './data/infer-schema.ts';
+export { parseJson } from './data/json.ts';
+export {
+  decimalValue,
+  logicalTypeOf,
+  temporalCount,
+  temporalText,
+  type LogicalType,
+  type TimeUnit,
+} from './data/logical-type.ts';
+export { stringifyJson } from './data/payload.ts';
+export {
+  DATE,
+  DECIMAL,
+  decimalSchema,
+  getField,
+  TIME,
+  TIMESTAMP,
+  type DataSchema,
+  type FieldSchema,
+} from './data/schema.ts';
+export { valueKey } from './data/value-key.ts';
 export { loadConnector } from './known-connectors.ts';
 export { serveConnectors, type ServedConnectors, type ServeOptions } from './serve-connectors.ts';
 export type { SourceOffsets, SourcePlace } from './source/source-offsets.ts';

@@ -74,10 +74,7 @@ void test('names the field that does not fit its schema', () => {
     fields: [{ field: 'a', type: 'struct', fields: [{ field: 'b', type: 'int32' }] }],
   };
   const text = (b: unknown): string => JSON.stringify({ schema, payload: { a: { b } } });
-  assert.throws(
-    () => read(text('x'), converter(true)),
-    /field "a": field "b": it has to be int32, and is "x"/,
-  );
+  assert.throws(() => read(text('x'), converter(true)), /Field "a.b": Expected an integer, but found "x"/);
   assert.throws(
     () => read(text(null), converter(true)),
     /field "a": field "b": it is null, and has to be int32/,

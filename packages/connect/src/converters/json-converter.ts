@@ -3,8 +3,9 @@
 //     { "schema": { "type": "struct", "fields": [...] }, "payload": { "page": "/books" } }        schemas.enable
 //     { "page": "/books" }
 
-import { parseJson } from '../data/exact-number.ts';
-import { fromPayload, toPayload } from '../data/payload.ts';
+import { parseJson } from '../data/json.ts';
+import { fromPayload } from '../data/conform.ts';
+import { toPayload } from '../data/payload.ts';
 import type { Data, DataSchema } from '../data/schema.ts';
 import { choice, flag, optional, whole } from '../settings/setting.ts';
 import { defineConverter } from './converter.ts';
@@ -32,7 +33,10 @@ export const jsonConverter = defineConverter({
   },
   open(settings, { byClass, part }) {
     const envelope = settings['schemas.enable'] ?? byClass;
-    const style = { plainDecimals: settings['decimal.format'] === 'NUMERIC' };
+    const style = {
+      plainDecimals: settings['decimal.format'] === 'NUMERIC',
+      replaceNull: settings['replace.null.with.default'],
+    };
     const schemas = new SchemaCache(settings['schemas.cache.size']);
     return {
       read(bytes): Data {

@@ -1,6 +1,6 @@
 // Converters of single values: text, bytes, and numbers as Kafka's own serializers write them.
 
-import { digitsOf, singleNumber, wholeNumber } from '../data/exact-number.ts';
+import { digitsOf, shortestFloat32, fromBigInt } from '../data/exact-number.ts';
 import type { DataSchema } from '../data/schema.ts';
 import { valueText } from '../data/value-text.ts';
 import { type ConverterDefinition, defineConverter } from './converter.ts';
@@ -63,14 +63,14 @@ const FIXED: readonly FixedSize[] = [
     name: 'long',
     type: 'int64',
     size: 8,
-    read: (view) => wholeNumber(view.getBigInt64(0)),
+    read: (view) => fromBigInt(view.getBigInt64(0)),
     write: (view, value) => view.setBigInt64(0, BigInt(value)),
   },
   {
     name: 'float',
     type: 'float',
     size: 4,
-    read: (view) => singleNumber(view.getFloat32(0)),
+    read: (view) => shortestFloat32(view.getFloat32(0)),
     write: (view, value) => view.setFloat32(0, Number(value)),
   },
   {

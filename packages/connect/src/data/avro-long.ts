@@ -1,10 +1,10 @@
 // Avro's longs with all of their 64 bits: avsc by itself refuses those that no `number` can hold.
 
 import avsc from 'avsc';
-import { ExactNumber, wholeNumber } from './exact-number.ts';
+import { ExactNumber, fromBigInt } from './exact-number.ts';
 
 export const AVRO_LONG: avsc.Type = avsc.types.LongType.__with({
-  fromBuffer: (bytes: Buffer) => wholeNumber(bytes.readBigInt64LE()),
+  fromBuffer: (bytes: Buffer) => fromBigInt(bytes.readBigInt64LE()),
   toBuffer(value: number | ExactNumber) {
     const bytes = Buffer.alloc(8);
     bytes.writeBigInt64LE(BigInt(String(value)));

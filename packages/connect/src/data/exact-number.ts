@@ -1,15 +1,39 @@
-// Numbers that no `number` can hold: ids of 19 digits, amounts with a decimal point. They keep their digits, and JSON.stringify writes them as they were.
+// Numbers that a JavaScript `number` would alter, and exact conversions between numeric representations.
+//
+// Invariants: a conversion returns the same numeric value or throws a DataError; it never rounds. Digits and
+// exponents are bounded by MAX_DIGITS, so no conversion allocates much.
 
-/** What JSON.stringify writes without quotes (ES2026). */
+import { DataError, describeValue, mismatch } from './data-error.ts';
+import { MAX_DIGITS } from './limits.ts';
+
+/** Marks text that JSON.stringify writes without quotes (ES2026). */
 const { rawJSON } = JSON as unknown as { readonly rawJSON: (text: string) => unknown };
 
+const NUMBER = /^(-?)(0|[1-9]\d*)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
+
+/**
+ * A number that keeps its text: a 19-digit id, a decimal, or `10.0`. `JSON.stringify` writes it as a JSON
+ * number, `String(x)` returns its digits, and arithmetic uses the nearest `number`.
+ */
 export class ExactNumber {
-  /** So that it is not taken for an object with fields. */
-  readonly [Symbol.toStringTag] = 'ExactNumber';
+  /** The number in JSON syntax. */
   readonly digits: string;
 
+  /** @throws DataError if `digits` is not a JSON number, or exceeds MAX_DIGITS */
   constructor(digits: string) {
+    const [, , integer, fraction = '', exponent = '0'] = NUMBER.exec(digits) ?? [];
+    if (integer === undefined) throw mismatch('a finite number', digits);
+    const length = (integer === '0' ? 0 : integer.length) + fraction.length;
+    if (length > MAX_DIGITS || exponent.length > 10 || Math.abs(Number(exponent)) > MAX_DIGITS)
+      throw new DataError(
+        `The number ${describeValue(digits)} has more than ${MAX_DIGITS} digits or an exponent beyond ±${MAX_DIGITS}.`,
+      );
     this.digits = digits;
+  }
+
+  /** @throws DataError if the number has a fraction */
+  toBigInt(): bigint {
+    return toBigInt(this);
   }
 
   toJSON(): unknown {
@@ -20,43 +44,143 @@ export class ExactNumber {
     return this.digits;
   }
 
-  /** The nearest number. */
+  /** Returns the nearest `number`. */
   valueOf(): number {
     return Number(this.digits);
   }
+
+  /** Distinguishes it from an object with fields. */
+  get [Symbol.toStringTag](): string {
+    return 'ExactNumber';
+  }
 }
 
-/** @throws TypeError when it is no number */
+/** Converters produce `number` and ExactNumber. Sources may also send `bigint`. */
+export type Numeric = number | bigint | ExactNumber;
+
+export function isNumeric(value: unknown): value is Numeric {
+  return typeof value === 'number' || typeof value === 'bigint' || value instanceof ExactNumber;
+}
+
+/** Returns a number in JSON syntax. @throws DataError if the value is not a finite number */
 export function digitsOf(value: unknown): string {
-  if (typeof value === 'number') return String(value);
   if (value instanceof ExactNumber) return value.digits;
-  throw new TypeError(`it has to be a number, and is ${JSON.stringify(value)}`);
+  if (typeof value === 'bigint' || Number.isFinite(value)) return String(value);
+  throw mismatch('a finite number', value);
 }
 
-export function wholeNumber(value: bigint): number | ExactNumber {
+/** Returns whether a number is written without a fraction or an exponent. `10.0` is not. */
+export function isIntegerLiteral(value: Numeric): boolean {
+  if (typeof value === 'number') return Number.isSafeInteger(value);
+  return typeof value === 'bigint' || !/[.eE]/.test(value.digits);
+}
+
+/** Returns the model's representation of an integer: a `number` if it is safe, else an ExactNumber. */
+export function fromBigInt(value: bigint): number | ExactNumber {
   const number = Number(value);
   return Number.isSafeInteger(number) ? number : new ExactNumber(String(value));
 }
 
-/** A number of 32 bits as people write it: 0.1, and not 0.10000000149011612. */
-export function singleNumber(value: number): number {
-  for (let digits = 1; digits < 9; digits++) {
-    const short = Number(value.toPrecision(digits));
-    if (Math.fround(short) === Math.fround(value)) return short;
+/** @throws DataError if the value is not an integer. `10.0` is accepted. */
+export function toBigInt(value: unknown): bigint {
+  if (typeof value === 'bigint') return value;
+  if (Number.isSafeInteger(value)) return BigInt(value as number);
+  const integer = isNumeric(value) ? rescale(value, 0) : undefined;
+  if (integer === undefined) throw mismatch('an integer', value);
+  return integer;
+}
+
+/** Returns the `number` that prints as the same numeric value, or undefined if there is none. */
+export function exactDouble(value: Numeric): number | undefined {
+  if (typeof value === 'number') return value;
+  const number = Number(value);
+  return Number.isFinite(number) && canonicalDigits(number) === canonicalDigits(value) ? number : undefined;
+}
+
+/** @throws DataError if the value is not a number, or if a double would lose some of its digits */
+export function toDouble(value: unknown): number {
+  if (!isNumeric(value)) throw mismatch('a number', value);
+  const number = exactDouble(value);
+  if (number === undefined)
+    throw new DataError(`A 64-bit float cannot hold ${describeValue(value)} exactly.`);
+  return number;
+}
+
+/** Returns the shortest decimal that identifies the nearest 32-bit float: 0.1, not 0.10000000149011612. */
+export function shortestFloat32(value: number): number {
+  const float = Math.fround(value);
+  if (float === 0 || !Number.isFinite(float)) return float;
+  // Java prints at least two digits, which matters only for subnormal values.
+  for (let digits = 2; digits <= 9; digits++) {
+    const short = Number(float.toPrecision(digits));
+    if (Math.fround(short) === float) return short;
   }
-  return Math.fround(value);
+  return float;
 }
 
-/** With fewer digits every whole number is exact. */
-const MANY_DIGITS = /\d{16}/;
-
-/** As JSON.parse, but no whole number becomes another one. @throws SyntaxError */
-export function parseJson(text: string): unknown {
-  return JSON.parse(text, MANY_DIGITS.test(text) ? exact : undefined) as unknown;
+/** Splits a number into `unscaled × 10^-scale`, as Java's BigDecimal does. `1e3` has scale -3. */
+export function decimalParts(value: unknown): { readonly unscaled: bigint; readonly scale: number } {
+  const [, sign, integer, fraction = '', exponent = '0'] = NUMBER.exec(digitsOf(value))!;
+  return { unscaled: BigInt(`${sign}${integer}${fraction}`), scale: fraction.length - Number(exponent) };
 }
 
-function exact(_key: string, value: unknown, context?: { readonly source?: string }): unknown {
-  const whole =
-    typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d+$/.test(context?.source ?? '');
-  return whole ? new ExactNumber(context!.source!) : value;
+/** Returns text that is equal for equal numeric values: `10`, `10.0` and `1e1` give the same result. */
+export function canonicalDigits(value: Numeric): string {
+  const { unscaled, scale } = decimalParts(value);
+  if (unscaled === 0n) return '0';
+  const digits = String(unscaled);
+  let end = digits.length;
+  while (digits[end - 1] === '0') end--;
+  return `${digits.slice(0, end)}e${digits.length - end - scale}`;
+}
+
+/** Returns `value × 10^scale`. @throws DataError if that is not an integer */
+export function toUnscaled(value: unknown, scale: number): bigint {
+  const unscaled = rescale(value, checkScale(scale));
+  if (unscaled === undefined)
+    throw new DataError(`A decimal with scale ${scale} cannot hold ${describeValue(value)} exactly.`);
+  return unscaled;
+}
+
+function rescale(value: unknown, target: number): bigint | undefined {
+  const { unscaled, scale } = decimalParts(value);
+  if (target >= scale) return unscaled * 10n ** BigInt(target - scale);
+  const divisor = 10n ** BigInt(scale - target);
+  return unscaled % divisor === 0n ? unscaled / divisor : undefined;
+}
+
+/** Returns `unscaled × 10^-scale` without an exponent. @throws DataError if it exceeds MAX_DIGITS */
+export function fromUnscaled(unscaled: bigint, scale: number): ExactNumber {
+  if (checkScale(scale) <= 0) return new ExactNumber(String(unscaled * 10n ** BigInt(-scale)));
+  const digits = String(unscaled < 0n ? -unscaled : unscaled).padStart(scale + 1, '0');
+  return new ExactNumber(`${unscaled < 0n ? '-' : ''}${digits.slice(0, -scale)}.${digits.slice(-scale)}`);
+}
+
+/** Returns `scale`. @throws DataError if it is not an integer within ±MAX_DIGITS */
+export function checkScale(scale: number): number {
+  if (Number.isInteger(scale) && Math.abs(scale) <= MAX_DIGITS) return scale;
+  throw new DataError(`The decimal scale must be an integer within ±${MAX_DIGITS}, but is ${scale}.`);
+}
+
+/** Decodes big-endian two's complement, as Java's BigInteger and Avro use. @throws DataError */
+export function bigIntFromBytes(bytes: Uint8Array): bigint {
+  // One byte holds more than two digits.
+  if (bytes.length === 0 || bytes.length > MAX_DIGITS / 2)
+    throw new DataError(`A decimal must have 1 to ${MAX_DIGITS / 2} bytes, but has ${bytes.length}.`);
+  return BigInt.asIntN(bytes.length * 8, BigInt(`0x${Buffer.from(bytes).toString('hex')}`));
+}
+
+/**
+ * Encodes big-endian two's complement.
+ *
+ * @param size the number of bytes. Default: as few as possible.
+ * @throws DataError if the value needs more than `size` bytes
+ */
+export function bigIntToBytes(value: bigint, size?: number): Buffer {
+  const magnitude = value < 0n ? -value - 1n : value;
+  const needed = (magnitude.toString(2).length >> 3) + 1;
+  const length = size ?? needed;
+  if (needed > length) throw new DataError(`The decimal needs ${needed} bytes, but its type has ${length}.`);
+  const hex = BigInt.asUintN(length * 8, value).toString(16);
+  return Buffer.from(hex.padStart(length * 2, '0'), 'hex');
 }

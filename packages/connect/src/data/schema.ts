@@ -1,76 +1,140 @@
-// What data looks like, in the words of Kafka Connect's JSON envelope: converters read it, transforms change it, converters write it.
+// The data model between converters, transforms and connectors. It is Kafka Connect's, and a schema has the
+// shape of Connect's JSON envelope:
 //
-//     { type: 'struct', name: 'Click', fields: [{ field: 'page', type: 'string' }, { field: 'at', type: 'int64', name: TIMESTAMP, optional: true }] }
+//     { type: 'struct', fields: [{ field: 'page', type: 'string' }, { field: 'at', type: 'int64', name: TIMESTAMP }] }
 //
-//     struct, map with text as keys    an object                    bytes                    a Uint8Array
-//     map with other keys              a Map                        Timestamp, Date, Time    a Date
-//     int8 to int64, float, double     a number, or an ExactNumber where a number would be another one
-//     Decimal                          an ExactNumber
+//     schema                            JavaScript value
+//     --------------------------------  ----------------------------------------------------------------------
+//     int8, int16, int32                number
+//     int64                             number if it is a safe integer, else ExactNumber
+//     float                             number: the shortest decimal that identifies the float (0.1)
+//     double                            number. Both float types include NaN, ±Infinity and -0
+//     boolean, string                   boolean, string
+//     bytes                             Uint8Array
+//     array                             array
+//     struct, map with string keys      plain object. Use getField() and setField() for names that are data
+//     map with other keys               Map
+//     json, or no schema                null, boolean, string, array, plain object, or a number. A number is a
+//                                       `number` if that prints as the same text, else an ExactNumber (10.0)
+//     Decimal                           ExactNumber with exactly `scale` fraction digits
+//     Connect's Date, Time, Timestamp   Date in UTC; the integer itself if it is outside the range of Date
+//     other logical types               the value of the physical type. Read it with logical-type.ts
+//     any optional schema               also null
 //
-// Data without a schema is what JSON says. Must stay true: a schema is never changed; who changes the data makes a new one.
+// `json` is not a Kafka Connect type. It marks a schemaless part of a typed value, such as the point at which
+// an Avro or Protobuf type refers to itself.
+//
+// Invariants: a schema is a finite tree and is never modified. Records with equal schemas usually share one
+// schema object, so work that depends only on the schema can be cached with remembered().
 
-export type SchemaType =
-  | 'int8'
-  | 'int16'
-  | 'int32'
-  | 'int64'
-  | 'float'
-  | 'double'
-  | 'boolean'
-  | 'string'
-  | 'bytes'
-  | 'array'
-  | 'map'
-  | 'struct';
+export const SCHEMA_TYPES = [
+  'int8',
+  'int16',
+  'int32',
+  'int64',
+  'float',
+  'double',
+  'boolean',
+  'string',
+  'bytes',
+  'array',
+  'map',
+  'struct',
+  'json',
+] as const;
+
+export type SchemaType = (typeof SCHEMA_TYPES)[number];
 
 export interface DataSchema {
   readonly type: SchemaType;
+  /** Whether the value may be null. Default: false. */
   readonly optional?: boolean;
-  /** Of a type that means more than its bytes, such as TIMESTAMP, or one's own. */
+  /** The name of a logical type, such as TIMESTAMP, or of a struct. */
   readonly name?: string;
   readonly version?: number;
   readonly doc?: string;
   readonly parameters?: Readonly<Record<string, string>>;
-  /** As JSON has it. */
+  /** The default value as Connect's JSON envelope encodes it: bytes in base64, times as integers. */
   readonly default?: unknown;
-  /** Of a struct. */
+  /** The fields of a struct, in order. */
   readonly fields?: readonly FieldSchema[];
-  /** Of an array. */
+  /** The element schema of an array. */
   readonly items?: DataSchema;
-  /** Of a map. */
+  /** The key schema of a map. */
   readonly keys?: DataSchema;
+  /** The value schema of a map. */
   readonly values?: DataSchema;
 }
 
 export interface FieldSchema extends DataSchema {
+  /** The field's name. */
   readonly field: string;
 }
 
+/** A key or a value with its schema. */
 export interface Data {
-  /** undefined: nobody said. */
+  /** Undefined for schemaless data. */
   readonly schema: DataSchema | undefined;
   readonly value: unknown;
 }
 
+/** Logical type on int64: milliseconds since the Unix epoch. */
 export const TIMESTAMP = 'org.apache.kafka.connect.data.Timestamp';
+/** Logical type on int32: days since the Unix epoch. */
 export const DATE = 'org.apache.kafka.connect.data.Date';
+/** Logical type on int32: milliseconds since midnight. */
 export const TIME = 'org.apache.kafka.connect.data.Time';
+/** Logical type on bytes. See decimalSchema(). */
 export const DECIMAL = 'org.apache.kafka.connect.data.Decimal';
+/** The schema parameter in which Confluent's converters and Debezium store a decimal's precision. */
+export const PRECISION = 'connect.decimal.precision';
 
-/** The schema of a field by itself. */
+/** Returns the schema of a decimal with `scale` fraction digits and at most `precision` digits in total. */
+export function decimalSchema(scale: number, precision?: number): DataSchema {
+  const parameters = {
+    scale: String(scale),
+    ...(precision === undefined ? {} : { [PRECISION]: String(precision) }),
+  };
+  return { type: 'bytes', name: DECIMAL, version: 1, parameters };
+}
+
+/** Returns whether values of a map schema are plain objects. Otherwise they are Maps. */
+export function hasStringKeys({ keys }: DataSchema): boolean {
+  return keys?.type === 'string';
+}
+
+/** Returns whether a value is a struct, a map with string keys, or a JSON object. */
+export function isPlainObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  if (typeof value !== 'object' || value === null) return false;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === Object.prototype || prototype === null;
+}
+
+/** Returns a field, or undefined if it is absent. Inherited properties such as `constructor` are absent. */
+export function getField(object: object, name: string): unknown {
+  return Object.hasOwn(object, name) ? (object as Record<string, unknown>)[name] : undefined;
+}
+
+/** Sets a field. Unlike an assignment, this treats `__proto__` as an ordinary name. */
+export function setField(object: Record<string, unknown>, name: string, value: unknown): void {
+  if (name !== '__proto__') object[name] = value;
+  else Object.defineProperty(object, name, { value, enumerable: true, writable: true, configurable: true });
+}
+
+/** Returns a field's schema without the field name. */
 export function withoutField(field: FieldSchema): DataSchema {
   const { field: _, ...schema } = field;
   return schema;
 }
 
-/** A change of schemas that is worked out once for each: records of a topic share theirs. */
-export function remembered<T>(change: (schema: DataSchema) => T): (schema: DataSchema) => T {
-  const known = new WeakMap<DataSchema, T>();
+/** Memoizes a function of a schema by the schema's identity. */
+export function remembered<T>(compute: (schema: DataSchema) => T): (schema: DataSchema) => T {
+  const cache = new WeakMap<DataSchema, T>();
   return (schema) => {
-    const there = known.get(schema);
-    if (there !== undefined) return there;
-    const made = change(schema);
-    known.set(schema, made);
-    return made;
+    const cached = cache.get(schema);
+    if (cached !== undefined) return cached;
+    const result = compute(schema);
+    cache.set(schema, result);
+    return result;
   };
 }

@@ -1,6 +1,6 @@
 // Single values as text, as Kafka Connect writes them: numbers as Java does, times as short as they can be, bytes as base64.
 
-import { ExactNumber, singleNumber } from './exact-number.ts';
+import { ExactNumber, shortestFloat32 } from './exact-number.ts';
 import { DATE, type DataSchema, TIME } from './schema.ts';
 import { READABLE, toPayload } from './payload.ts';
 
@@ -12,7 +12,7 @@ export function valueText(value: unknown, schema?: DataSchema): string {
   if (typeof value === 'number') {
     const single = schema?.type === 'float';
     const whole = schema === undefined ? Number.isSafeInteger(value) : !single && schema.type !== 'double';
-    return whole ? String(value) : javaFloat(single ? singleNumber(value) : value);
+    return whole ? String(value) : javaFloat(single ? shortestFloat32(value) : value);
   }
   if (typeof value === 'string' || typeof value === 'boolean') return String(value);
   if (value instanceof ExactNumber) return value.digits;

@@ -1,11 +1,11 @@
 // A value as one of another type, by Java's rules: numbers that are too large lose their upper bits, and text has to be a number of that type.
 
-import { ExactNumber, singleNumber, wholeNumber } from '../data/exact-number.ts';
+import { ExactNumber, shortestFloat32, fromBigInt } from '../data/exact-number.ts';
 import { toPayload } from '../data/payload.ts';
 import type { DataSchema, SchemaType } from '../data/schema.ts';
 import { valueText } from '../data/value-text.ts';
 
-export type CastType = Exclude<SchemaType, 'bytes' | 'array' | 'map' | 'struct'>;
+export type CastType = Exclude<SchemaType, 'bytes' | 'array' | 'map' | 'struct' | 'json'>;
 
 const BITS = { int8: 8, int16: 16, int32: 32, int64: 64 } as const;
 const FLOAT = /^\s*[+-]?(?:(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?|NaN|Infinity)[fFdD]?\s*$/;
@@ -28,23 +28,23 @@ function ofText(text: string, to: CastType): unknown {
   if (to in BITS) {
     const value = /^[+-]?\d+$/.test(text) ? BigInt(text.replace(/^\+/, '')) : undefined;
     if (value !== undefined && BigInt.asIntN(BITS[to as keyof typeof BITS], value) === value)
-      return wholeNumber(value);
+      return fromBigInt(value);
   } else if (FLOAT.test(text)) {
     const value = Number.parseFloat(text);
-    return to === 'float' ? singleNumber(value) : value;
+    return to === 'float' ? shortestFloat32(value) : value;
   }
   throw new TypeError(`"${text}" is no ${to}`);
 }
 
 function ofNumber(value: number | ExactNumber, schema: DataSchema | undefined, to: CastType): unknown {
   if (to === 'double') return schema?.type === 'float' ? Math.fround(Number(value)) : Number(value);
-  if (to === 'float') return singleNumber(Number(value));
+  if (to === 'float') return shortestFloat32(Number(value));
   if (to === 'boolean') return Math.trunc(Number(value)) !== 0;
   const bits = BITS[to as keyof typeof BITS];
   if (value instanceof ExactNumber)
-    return wholeNumber(BigInt.asIntN(bits, BigInt(value.digits.replace(/\..*/, ''))));
+    return fromBigInt(BigInt.asIntN(bits, BigInt(value.digits.replace(/\..*/, ''))));
   const floating = schema === undefined ? !Number.isSafeInteger(value) : /float|double/.test(schema.type);
-  return wholeNumber(BigInt.asIntN(bits, floating ? saturated(value, Math.max(bits, 32)) : BigInt(value)));
+  return fromBigInt(BigInt.asIntN(bits, floating ? saturated(value, Math.max(bits, 32)) : BigInt(value)));
 }
 
 /** The nearest whole number of so many bits, towards 0. */

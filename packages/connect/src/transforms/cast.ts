@@ -1,6 +1,7 @@
 // Cast: fields, or a whole key or value, as another type.
 
-import { defaultOf, hasDefault, toPayload } from '../data/payload.ts';
+import { defaultOf, hasDefault } from '../data/conform.ts';
+import { toPayload } from '../data/payload.ts';
 import { type DataSchema, remembered } from '../data/schema.ts';
 import { list } from '../settings/setting.ts';
 import { type CastType, castValue } from './cast-value.ts';

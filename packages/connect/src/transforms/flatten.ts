@@ -1,6 +1,6 @@
 // Flatten: the fields of objects inside as fields of the outermost one, `buyer.city` for one. Lists stay as they are.
 
-import { hasDefault } from '../data/payload.ts';
+import { hasDefault } from '../data/conform.ts';
 import { type DataSchema, type FieldSchema, remembered } from '../data/schema.ts';
 import { anyText } from '../settings/setting.ts';
 import { definePartTransform, type Fields, fieldsOf, isObject, orDefault } from './transform.ts';

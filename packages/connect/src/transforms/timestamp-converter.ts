@@ -4,9 +4,9 @@
 //     unix, a number     ──┼──>  a Date  ────┼──>  Date: midnight of that day
 //     Timestamp, Date, Time┘                 └──>  Time: of the day, on 1970-01-01
 
-import { ExactNumber, wholeNumber } from '../data/exact-number.ts';
+import { ExactNumber, fromBigInt } from '../data/exact-number.ts';
 import { dateFormatProblem, JavaDateFormat } from '../data/java-date-format.ts';
-import { isTime } from '../data/payload.ts';
+import { isTime } from '../data/logical-type.ts';
 import { DATE, type DataSchema, remembered, TIME, TIMESTAMP } from '../data/schema.ts';
 import { anyText, choice } from '../settings/setting.ts';
 import { definePartTransform, fieldsOf, NULL_TO_DEFAULT, orDefault } from './transform.ts';
@@ -116,7 +116,7 @@ function written(
     case 'string':
       return format!.format(time);
     case 'unix':
-      return wholeNumber((BigInt(ms) * PRECISIONS[precision]) / 1000n);
+      return fromBigInt((BigInt(ms) * PRECISIONS[precision]) / 1000n);
     case 'Date':
       return new Date(ms - ofDay);
     case 'Time':

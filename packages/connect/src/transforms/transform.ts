@@ -8,7 +8,7 @@
 
 import type { HeaderValue } from '@moldau/client';
 import type { Data, DataSchema, FieldSchema } from '../data/schema.ts';
-import { defaultOf } from '../data/payload.ts';
+import { defaultOf } from '../data/conform.ts';
 import { flag, type Settings, type SettingsOf } from '../settings/setting.ts';
 
 /** A record between the converters and the connector. */

@@ -36,6 +36,6 @@ void test('a request that is none is kept as it came', () => {
 void test('JSON is what it says, text itself, and another format is refused', () => {
   assert.deepEqual(readLine('{"a":1}', 'json').value, { a: 1 });
   assert.equal(readLine('{"a":1}', 'text').value, '{"a":1}');
-  assert.throws(() => readLine('{', 'json'), SyntaxError);
+  assert.throws(() => readLine('{', 'json'), { name: 'DataError' });
   assert.throws(() => readLine('started', 'combined'), /no line of the format combined/);
 });

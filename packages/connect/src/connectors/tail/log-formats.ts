@@ -4,7 +4,7 @@
 //     host     ident user  time                       request                 status size   combined: referrer     agent
 
 import type { SourceRecord } from '../../connector.ts';
-import { parseJson } from '../../data/exact-number.ts';
+import { parseJson } from '../../data/json.ts';
 import { JavaDateFormat } from '../../data/java-date-format.ts';
 import type { DataSchema } from '../../data/schema.ts';
 

@@ -3,8 +3,14 @@
 
 import avsc from 'avsc';
 import { AVRO_LONG } from '../../data/avro-long.ts';
-import { ExactNumber, singleNumber } from '../../data/exact-number.ts';
-import { bytesOfDecimal, decimalOfBytes } from '../../data/payload.ts';
+import {
+  bigIntFromBytes,
+  bigIntToBytes,
+  ExactNumber,
+  fromUnscaled,
+  shortestFloat32,
+  toUnscaled,
+} from '../../data/exact-number.ts';
 import { DATE, type Data, type DataSchema, DECIMAL, TIME, TIMESTAMP } from '../../data/schema.ts';
 import { avroSchemaFor } from './avro-schema.ts';
 import type { Codec, SchemaFormat } from './registry-converter.ts';
@@ -235,14 +241,14 @@ function plainShape(type: string, { logicalType = '', scale = 0 }: Partial<AvroO
     return {
       branch: type,
       schema: { type: 'bytes', name: DECIMAL, version: 1, parameters: { scale: String(scale) } },
-      read: (value) => decimalOfBytes(value as Uint8Array, scale),
+      read: (value) => fromUnscaled(bigIntFromBytes(value as Uint8Array), scale),
       write: (value) =>
         typeof value === 'number' || value instanceof ExactNumber
-          ? Buffer.from(bytesOfDecimal(String(value), scale))
+          ? bigIntToBytes(toUnscaled(value, scale))
           : value,
     };
   if (type === 'float')
-    return { branch: type, schema, read: (value) => singleNumber(value as number), write: same };
+    return { branch: type, schema, read: (value) => shortestFloat32(value as number), write: same };
   if (schema.type !== 'bytes') return { branch: type, schema, read: same, write: same };
   return {
     branch: type,

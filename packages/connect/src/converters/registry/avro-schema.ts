@@ -1,6 +1,6 @@
 // An Avro schema for data that a source describes, as Confluent's converter makes it.
 
-import { hasDefault } from '../../data/payload.ts';
+import { hasDefault } from '../../data/conform.ts';
 import { DATE, type DataSchema, DECIMAL, TIME, TIMESTAMP } from '../../data/schema.ts';
 
 const TYPES: Readonly<Partial<Record<DataSchema['type'], string>>> = {

@@ -1,8 +1,9 @@
 // JSON with a schema in a registry. The schema says what is allowed: what a source sends is held against it, what was read counts as it is.
 
 import { Validator, type Schema } from '@cfworker/json-schema';
-import { parseJson } from '../../data/exact-number.ts';
-import { isTime, READABLE, toPayload } from '../../data/payload.ts';
+import { parseJson } from '../../data/json.ts';
+import { isTime } from '../../data/logical-type.ts';
+import { READABLE, toPayload } from '../../data/payload.ts';
 import { type Data, type DataSchema, DECIMAL } from '../../data/schema.ts';
 import type { Codec, SchemaFormat } from './registry-converter.ts';
 import type { RegisteredSchema } from './schema-registry.ts';

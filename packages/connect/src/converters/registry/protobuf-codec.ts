@@ -5,7 +5,7 @@
 // Messages are objects; enums are their names, longs are whole, Timestamps are Dates. Fields of a `oneof` are optional fields.
 
 import protobuf from 'protobufjs';
-import { ExactNumber, singleNumber, wholeNumber } from '../../data/exact-number.ts';
+import { ExactNumber, shortestFloat32, fromBigInt } from '../../data/exact-number.ts';
 import { type Data, type DataSchema, TIMESTAMP } from '../../data/schema.ts';
 import { protoFor } from './proto-text.ts';
 import type { Codec, SchemaFormat } from './registry-converter.ts';
@@ -181,8 +181,8 @@ function valueShape({ resolvedType, type }: protobuf.Field, above: readonly prot
   return {
     schema: { type: TYPES[type]! },
     read: LONG.test(type)
-      ? (value) => wholeNumber(BigInt(value as string))
-      : (value) => (type === 'float' ? singleNumber(value as number) : value),
+      ? (value) => fromBigInt(BigInt(value as string))
+      : (value) => (type === 'float' ? shortestFloat32(value as number) : value),
     write: (value) => (value instanceof ExactNumber ? halvesOf(BigInt(value.digits)) : value),
   };
 }

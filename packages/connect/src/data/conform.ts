@@ -1,0 +1,222 @@
+// Checks a value against a schema and returns it in the representation that schema.ts documents. The input can
+// come from a source connector, from schemaless JSON, or from the payload of Connect's JSON envelope.
+//
+// Invariants: the result has the same value as the input, or a DataError names the field. Nothing is
+// truncated, wrapped around or dropped. The one exception is a number in a float or double field of a payload,
+// where the writer's schema says that the text denotes the nearest float.
+
+import { atField, DataError, describeValue, mismatch } from './data-error.ts';
+import {
+  bigIntFromBytes,
+  exactDouble,
+  fromBigInt,
+  fromUnscaled,
+  isNumeric,
+  shortestFloat32,
+  toBigInt,
+  toDouble,
+} from './exact-number.ts';
+import {
+  decimalValue,
+  isDecimal,
+  isTime,
+  scaleOf,
+  temporalCount,
+  temporalTypeOf,
+  temporalValue,
+} from './logical-type.ts';
+import { type DataSchema, getField, hasStringKeys, isPlainObject, remembered, setField } from './schema.ts';
+
+interface Mode {
+  /** Whether bytes and decimals are base64 strings. */
+  readonly payload: boolean;
+  /** Whether an explicit null becomes the default. An absent field always does. */
+  readonly replaceNull: boolean;
+}
+
+const VALUE: Mode = { payload: false, replaceNull: false };
+const PAYLOAD: Mode = { payload: true, replaceNull: false };
+const PAYLOAD_WITH_DEFAULTS: Mode = { payload: true, replaceNull: true };
+
+const INTEGER_BITS = { int8: 8, int16: 16, int32: 32, int64: 64 } as const;
+const NON_FINITE = new Set<unknown>(['NaN', 'Infinity', '-Infinity']);
+const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
+
+/**
+ * Returns `value` in the schema's representation. It accepts any exact equivalent: a bigint for an integer, a
+ * number for a decimal, and a Date, a count or ISO 8601 text for a temporal type.
+ *
+ * @throws DataError if the schema cannot hold the value exactly
+ */
+export function conform(schema: DataSchema | undefined, value: unknown): unknown {
+  return schema === undefined ? value : convert(schema, value, VALUE);
+}
+
+/**
+ * Decodes the payload of Connect's JSON envelope.
+ *
+ * @param replaceNull whether null becomes the schema's default (`replace.null.with.default`)
+ * @throws DataError if the payload does not match the schema
+ */
+export function fromPayload(schema: DataSchema | undefined, payload: unknown, replaceNull = true): unknown {
+  return schema === undefined
+    ? payload
+    : convert(schema, payload, replaceNull ? PAYLOAD_WITH_DEFAULTS : PAYLOAD);
+}
+
+export function hasDefault(schema: DataSchema): boolean {
+  return schema.default !== undefined && schema.default !== null;
+}
+
+/** Returns the schema's default value, or undefined if it has none. The result is shared: do not modify it. */
+export const defaultOf: (schema: DataSchema) => unknown = remembered((schema) =>
+  hasDefault(schema) ? convert(schema, schema.default, PAYLOAD) : undefined,
+);
+
+/** Returns an integer in the model's representation. @throws DataError if it is outside the type's range */
+export function integerOf(type: keyof typeof INTEGER_BITS, value: unknown): unknown {
+  const bits = INTEGER_BITS[type];
+  if (Number.isSafeInteger(value) && Math.abs(value as number) < 2 ** (bits - 1))
+    return (value as number) + 0;
+  const integer = toBigInt(value);
+  if (BigInt.asIntN(bits, integer) === integer) return fromBigInt(integer);
+  throw new DataError(`The integer ${describeValue(value)} is outside the range of ${type}.`);
+}
+
+/** Decodes base64. Buffer.from alone would skip invalid characters. @throws DataError */
+export function fromBase64(text: unknown): Uint8Array {
+  if (typeof text !== 'string' || !BASE64.test(text) || text.length % 4 === 1)
+    throw mismatch('base64 text', text);
+  return new Uint8Array(Buffer.from(text, 'base64'));
+}
+
+/** Maps the elements of an array, and adds the index to a DataError. */
+export function mapItems<T>(value: unknown, map: (item: unknown) => T): T[] {
+  if (!Array.isArray(value)) throw mismatch('an array', value);
+  const result: T[] = [];
+  try {
+    for (const item of value) result.push(map(item));
+  } catch (error) {
+    throw atField(result.length, error);
+  }
+  return result;
+}
+
+/** Maps the values of an object, and adds the name to a DataError. */
+export function mapValues(object: object, map: (value: unknown) => unknown): Record<string, unknown> {
+  const result: Record<string, unknown> = {};
+  for (const [name, value] of Object.entries(object))
+    try {
+      setField(result, name, map(value));
+    } catch (error) {
+      throw atField(name, error);
+    }
+  return result;
+}
+
+/** Maps the fields of a struct. @throws DataError if the value has a non-null field that the schema lacks */
+export function mapFields(
+  schema: DataSchema,
+  value: unknown,
+  map: (field: DataSchema, value: unknown) => unknown,
+): Record<string, unknown> {
+  if (!isFieldHolder(value)) throw mismatch('a struct', value);
+  const names = fieldNames(schema);
+  for (const name of Object.keys(value))
+    if (!names.has(name) && (getField(value, name) ?? null) !== null)
+      throw new DataError('The schema has no such field, so its value would be lost.', { path: [name] });
+  const result: Record<string, unknown> = {};
+  for (const field of schema.fields ?? [])
+    try {
+      setField(result, field.field, map(field, getField(value, field.field)));
+    } catch (error) {
+      throw atField(field.field, error);
+    }
+  return result;
+}
+
+const fieldNames = remembered(({ fields = [] }) => new Set(fields.map(({ field }) => field)));
+
+/** Sources may send instances of their own classes as structs. */
+function isFieldHolder(value: unknown): value is object {
+  return isPlainObject(value) || Object.prototype.toString.call(value) === '[object Object]';
+}
+
+function convert(schema: DataSchema, value: unknown, mode: Mode): unknown {
+  if (value === undefined || value === null) {
+    const optional = schema.optional === true;
+    if (hasDefault(schema) && (mode.replaceNull || value === undefined || !optional))
+      return defaultOf(schema);
+    if (optional) return null;
+    throw new DataError(`A value of type ${schema.type} is required, but it is null or missing.`);
+  }
+  if (schema.name !== undefined) {
+    if (isDecimal(schema))
+      return mode.payload && typeof value === 'string'
+        ? fromUnscaled(bigIntFromBytes(fromBase64(value)), scaleOf(schema))
+        : decimalValue(schema, value);
+    // Text is kept as it is, because Debezium also sends "infinity" and offsets.
+    if (temporalTypeOf(schema) !== undefined && !(schema.type === 'string' && typeof value === 'string'))
+      return temporalOf(schema, value);
+  }
+  switch (schema.type) {
+    case 'struct':
+      return mapFields(schema, value, (field, each) => convert(field, each, mode));
+    case 'array':
+      return mapItems(value, (item) => convert(schema.items!, item, mode));
+    case 'map':
+      return mapOf(schema, value, mode);
+    case 'json':
+      return value;
+    case 'bytes':
+      if (value instanceof Uint8Array) return value;
+      if (mode.payload) return fromBase64(value);
+      throw mismatch('bytes', value);
+    case 'string':
+    case 'boolean':
+      if (typeof value !== schema.type) throw mismatch(`a ${schema.type}`, value);
+      return value;
+    case 'float':
+    case 'double':
+      return floatOf(schema.type, value, mode);
+    default:
+      return integerOf(schema.type, value);
+  }
+}
+
+function temporalOf(schema: DataSchema, value: unknown): unknown {
+  const count = temporalCount(schema, value);
+  if (schema.type === 'string') return temporalValue(schema, count);
+  const integer = integerOf(schema.type as 'int32' | 'int64', count);
+  return isTime(schema) ? temporalValue(schema, count) : integer;
+}
+
+function floatOf(type: 'float' | 'double', value: unknown, { payload }: Mode): number {
+  if (NON_FINITE.has(value)) return Number(value);
+  if (!isNumeric(value)) throw mismatch('a number', value);
+  const double = payload ? Number(value) : toDouble(value);
+  const result = type === 'double' ? double : shortestFloat32(double);
+  if (typeof value === 'number' && !Number.isFinite(value)) return value;
+  const fits = payload
+    ? Number.isFinite(result) && (result !== 0 || exactDouble(value) === 0)
+    : result === double || Math.fround(double) === double;
+  if (!fits) throw new DataError(`The type ${type} cannot hold ${describeValue(value)} exactly.`);
+  return result;
+}
+
+function mapOf(schema: DataSchema, value: unknown, mode: Mode): unknown {
+  const { keys, values } = schema;
+  if (hasStringKeys(schema) && isPlainObject(value))
+    return mapValues(value, (each) => convert(values!, each, mode));
+  if (!(value instanceof Map) && (hasStringKeys(schema) || !Array.isArray(value)))
+    throw mismatch('a map', value);
+  const entries = mapItems([...(value as Iterable<unknown>)], (entry) => {
+    if (!Array.isArray(entry) || entry.length !== 2) throw mismatch('a [key, value] pair', entry);
+    const key = convert(keys!, entry[0], mode);
+    if (key === null && hasStringKeys(schema)) throw mismatch('a string as the map key', key);
+    return [key, convert(values!, entry[1], mode)] as const;
+  });
+  return hasStringKeys(schema)
+    ? Object.fromEntries(entries as (readonly [string, unknown])[])
+    : new Map(entries);
+}

@@ -1,0 +1,62 @@
+// The error for a value that cannot be decoded, converted or stored exactly.
+//
+// Invariants: a DataError is always the record's fault, so it follows `errors.tolerance` and is never retried.
+// Its message has a bounded length, whatever the record holds.
+
+const MAX_QUOTED_LENGTH = 100;
+const MAX_PATH_STEPS = 12;
+
+/** A record's key or value cannot be decoded, converted or stored exactly. Kafka Connect: `DataException`. */
+export class DataError extends Error {
+  override readonly name = 'DataError';
+  /** The message without the path. */
+  readonly reason: string;
+  /** Field names and array indexes from the root to the value. Empty for the root. */
+  readonly path: readonly (string | number)[];
+
+  constructor(reason: string, options: ErrorOptions & { readonly path?: readonly (string | number)[] } = {}) {
+    const { path = [] } = options;
+    super(path.length === 0 ? reason : `Field "${pathText(path)}": ${reason}`, options);
+    this.reason = reason;
+    this.path = path;
+  }
+}
+
+/** Prepends a field name or an array index to the path of a DataError. Returns other errors unchanged. */
+export function atField(step: string | number, error: unknown): unknown {
+  if (!(error instanceof DataError)) return error;
+  const path = [step, ...error.path];
+  return new DataError(error.reason, error.cause === undefined ? { path } : { path, cause: error.cause });
+}
+
+/** Returns the error for a value of the wrong type. `expected` is a noun phrase, such as "a string". */
+export function mismatch(expected: string, value: unknown): DataError {
+  return new DataError(`Expected ${expected}, but found ${describeValue(value)}.`);
+}
+
+/** Returns a short description of any value, for error messages. */
+export function describeValue(value: unknown): string {
+  if (typeof value === 'string') return JSON.stringify(shorten(value));
+  if (typeof value === 'function') return 'a function';
+  if (typeof value !== 'object' || value === null) return shorten(String(value));
+  if (Array.isArray(value)) return 'an array';
+  if (value instanceof Uint8Array) return `${value.length} bytes`;
+  if (value instanceof Date) return `the date ${value.toJSON() ?? '(invalid)'}`;
+  if (value instanceof Map) return 'a map';
+  // exact-number.ts imports this module, so the class is recognized by its tag.
+  const exact = Object.prototype.toString.call(value) === '[object ExactNumber]';
+  return exact ? shorten((value as { readonly digits: string }).digits) : 'an object';
+}
+
+function shorten(text: string): string {
+  return text.length > MAX_QUOTED_LENGTH ? `${text.slice(0, MAX_QUOTED_LENGTH).toWellFormed()}...` : text;
+}
+
+function pathText(path: readonly (string | number)[]): string {
+  const steps = path
+    .slice(0, MAX_PATH_STEPS)
+    .map((step, index) =>
+      typeof step === 'number' ? `[${step}]` : `${index > 0 ? '.' : ''}${shorten(step)}`,
+    );
+  return `${steps.join('')}${path.length > MAX_PATH_STEPS ? '...' : ''}`;
+}

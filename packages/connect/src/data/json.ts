@@ -1,0 +1,114 @@
+// Parses JSON without altering numbers. One scan checks the limits and finds out whether JSON.parse is exact
+// for the text. It usually is, and it is several times faster than the lossless parser.
+//
+// Invariants: both parsers give the same result, apart from numbers. The last of duplicate keys wins.
+
+import { parse } from 'lossless-json';
+import { DataError } from './data-error.ts';
+import { ExactNumber } from './exact-number.ts';
+import { checkDepth, ValueBudget } from './limits.ts';
+
+const decoder = new TextDecoder('utf-8', { fatal: true });
+
+const QUOTE = 0x22;
+const PLUS = 0x2b;
+const COMMA = 0x2c;
+const MINUS = 0x2d;
+const DOT = 0x2e;
+const ZERO = 0x30;
+const NINE = 0x39;
+const OPEN_BRACKET = 0x5b;
+const BACKSLASH = 0x5c;
+const CLOSE_BRACKET = 0x5d;
+const LOWER_E = 0x65;
+const UPPER_E = 0x45;
+const OPEN_BRACE = 0x7b;
+const CLOSE_BRACE = 0x7d;
+/** Every integer with at most this many digits is safe. */
+const SAFE_DIGITS = 15;
+
+const LOSSLESS = {
+  parseNumber: numberOf,
+  onDuplicateKey: ({ newValue }: { readonly newValue: unknown }) => newValue,
+};
+
+/**
+ * Like JSON.parse, but a number that would not print as the same text becomes an ExactNumber.
+ *
+ * @throws DataError if the text is not JSON or exceeds a limit of limits.ts
+ */
+export function parseJson(text: string): unknown {
+  const nativeIsExact = scan(text);
+  try {
+    return nativeIsExact ? (JSON.parse(text) as unknown) : parse(text, null, LOSSLESS);
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+    throw new DataError(`Invalid JSON: ${error.message.slice(0, 200).toWellFormed()}`, { cause: error });
+  }
+}
+
+/** Like parseJson(), for UTF-8. @throws DataError */
+export function parseJsonBytes(bytes: Uint8Array): unknown {
+  let text: string;
+  try {
+    text = decoder.decode(bytes);
+  } catch (error) {
+    throw new DataError('Invalid JSON: the bytes are not valid UTF-8.', { cause: error });
+  }
+  return parseJson(text);
+}
+
+/** Returns the schemaless value of a JSON number. @throws DataError */
+export function numberOf(text: string): number | ExactNumber {
+  return isPlainNumber(text) ? Number(text) : new ExactNumber(text);
+}
+
+function isPlainNumber(text: string): boolean {
+  const number = Number(text);
+  return Math.abs(number) <= Number.MAX_SAFE_INTEGER && String(number) === text;
+}
+
+/** Checks the limits, and returns whether JSON.parse keeps every number. Does not check the syntax. */
+function scan(text: string): boolean {
+  let exact = true;
+  let depth = 0;
+  let values = 0;
+  for (let index = 0; index < text.length; index++) {
+    const code = text.charCodeAt(index);
+    if (code === QUOTE) index = endOfString(text, index);
+    else if (code === COMMA) values++;
+    else if (code === OPEN_BRACE || code === OPEN_BRACKET) {
+      checkDepth(++depth);
+      values++;
+    } else if (code === CLOSE_BRACE || code === CLOSE_BRACKET) depth--;
+    else if (exact && (code === MINUS || isDigit(code))) {
+      const start = index;
+      while (isDigit(text.charCodeAt(index + 1))) index++;
+      const integerEnd = index;
+      while (isNumberPart(text.charCodeAt(index + 1))) index++;
+      if (code === MINUS || index > integerEnd || index - start >= SAFE_DIGITS)
+        exact = isPlainNumber(text.slice(start, index + 1));
+    }
+  }
+  new ValueBudget(text.length).reserve(values);
+  return exact;
+}
+
+function endOfString(text: string, start: number): number {
+  for (let end = text.indexOf('"', start + 1); end >= 0; end = text.indexOf('"', end + 1)) {
+    let backslashes = 0;
+    while (text.charCodeAt(end - 1 - backslashes) === BACKSLASH) backslashes++;
+    if (backslashes % 2 === 0) return end;
+  }
+  return text.length;
+}
+
+function isDigit(code: number): boolean {
+  return code >= ZERO && code <= NINE;
+}
+
+function isNumberPart(code: number): boolean {
+  return (
+    isDigit(code) || code === DOT || code === LOWER_E || code === UPPER_E || code === PLUS || code === MINUS
+  );
+}
