@@ -29,6 +29,15 @@ export async function ensureUser(
   return await metadata.propose((image) =>
     isThere(image)
       ? { changes: [], answer: false }
-      : { changes: [{ kind: 'scram-credentials-changed', added, removed: [] }], answer: true },
+      : {
+          changes: [
+            {
+              kind: 'scram-credentials-changed',
+              added: added.map((each) => ({ ...each, createdVersion: image.version })),
+              removed: [],
+            },
+          ],
+          answer: true,
+        },
   );
 }

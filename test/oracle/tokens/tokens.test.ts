@@ -10,6 +10,13 @@ import { tell } from './story.ts';
 /** A token for somebody who cannot log in, as there are users only: it is refused. */
 const INTENDED = 'create of a group';
 
+/** Unlike in Kafka, the super user `cy` can expire any token. The values are our error codes. */
+const ADMINISTRATOR_EXPIRES = new Map([
+  ['cy: expire shared in 3600000', '"NONE"'],
+  ['cy: expire of bo in -1', '"NONE"'],
+  ['bo: expire of bo in -7', '"DELEGATION_TOKEN_NOT_FOUND"'],
+]);
+
 test('delegation tokens: answers are those of Kafka, to owners, renewers and strangers', () =>
   simulate({ settings: lockedSettings('broker:9093', 'broker:9092') }, async (cluster) => {
     const server = peopleAt({
@@ -20,5 +27,11 @@ test('delegation tokens: answers are those of Kafka, to owners, renewers and str
     const ours = await tell(server);
     ours.delete(INTENDED);
     const kafkas = readAnswers(new URL('kafka-answers.txt', import.meta.url));
-    assert.deepEqual([...differences(kafkas, ours)], []);
+    const different = [...differences(kafkas, ours)]
+      .filter(
+        ({ path, request, round }) =>
+          path === 'errorCode' || !ADMINISTRATOR_EXPIRES.has(`${round}: ${request}`),
+      )
+      .map(({ request, round, moldau }) => [`${round}: ${request}`, moldau]);
+    assert.deepEqual(different, [...ADMINISTRATOR_EXPIRES]);
   }));

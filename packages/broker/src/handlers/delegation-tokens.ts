@@ -32,7 +32,7 @@ import {
   type RenewDelegationTokenRequest,
   type RenewDelegationTokenResponse,
 } from '@moldau/protocol/generated/renew-delegation-token.ts';
-import { AclOperation, ResourceType } from '../image/acl-binding.ts';
+import { AclOperation, CLUSTER_NAME, ResourceType } from '../image/acl-binding.ts';
 import type { DelegationToken } from '../image/delegation-token.ts';
 import type { MetadataImage } from '../image/image.ts';
 import { newUuid } from '../metadata/new-id.ts';
@@ -66,9 +66,16 @@ function keyFor({ settings }: Services, { principal, connection }: RequestContex
 
 async function changed(
   services: Services,
+  { connection }: RequestContext,
   decide: (image: MetadataImage, nowMs: number) => TokenDecision,
 ): Promise<DelegationToken | ErrorCode> {
-  const { answer, failure } = await propose(services, (image) => decide(image, services.clock.now()));
+  const { answer, failure } = await propose(services, (image): TokenDecision => {
+    const nowMs = services.clock.now();
+    // This broker may not have seen the deletion of the user yet. The proposal's image is always the newest.
+    if (connection.login.credentialValidUntilMs(image) <= nowMs)
+      return { changes: [], answer: ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED };
+    return decide(image, nowMs);
+  });
   return answer ?? failure.errorCode;
 }
 
@@ -113,7 +120,7 @@ export const createDelegationToken = defineApi<CreateDelegationTokenRequest, Cre
       requester,
       renewers: renewers.map(({ principalName }) => principalName),
     };
-    const token = await changed(services, (image, nowMs) =>
+    const token = await changed(services, context, (image, nowMs) =>
       createToken(image, asked, maxLifetimeMs, settings.tokens, nowMs),
     );
     if (typeof token === 'number') return refused(token, 0);
@@ -143,8 +150,15 @@ export const expireDelegationToken = defineApi<ExpireDelegationTokenRequest, Exp
   request: expireDelegationTokenRequest,
   response: expireDelegationTokenResponse,
   async handle(services, context, { hmac, expiryTimePeriodMs }) {
+    // The same permission deletes users, which removes their tokens.
+    const isAdministrator = services.access.may(
+      context,
+      AclOperation.ALTER,
+      ResourceType.CLUSTER,
+      CLUSTER_NAME,
+    );
     const expiry = await moved(services, context, hmac, (image, id, nowMs) =>
-      expireToken(image, id, context.principal, expiryTimePeriodMs, nowMs),
+      expireToken(image, id, context.principal, expiryTimePeriodMs, nowMs, isAdministrator),
     );
     return newExpireDelegationTokenResponse(expiry);
   },
@@ -161,7 +175,7 @@ async function moved(
   const token =
     typeof key === 'number'
       ? key
-      : await changed(services, (image, nowMs) => decide(image, tokenOf(secret, key), nowMs));
+      : await changed(services, context, (image, nowMs) => decide(image, tokenOf(secret, key), nowMs));
   if (typeof token !== 'number') return { expiryTimestampMs: token.expiresMs };
   const isRefused = token === ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED;
   return { errorCode: token, expiryTimestampMs: isRefused ? NO_TIME : 0 };

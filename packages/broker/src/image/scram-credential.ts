@@ -13,6 +13,11 @@ export interface ScramCredential {
   readonly salt: string;
   readonly storedKey: string;
   readonly serverKey: string;
+  /**
+   * The metadata version at which the credential was created. A password change keeps it, so it distinguishes
+   * a recreated user from the deleted one. Absent in credentials created by earlier releases.
+   */
+  readonly createdVersion?: number | undefined;
 }
 
 /** A user has at most one credential of each mechanism. */

@@ -73,6 +73,9 @@ export class ClientSession implements ConnectionHandler, Peer {
   readonly #door: Door;
   #userOfCertificate: string | undefined;
   #requestsBeforeLogin = 0;
+  /** Fires when the connection's delegation token expires. */
+  #credentialTimer: Timer | undefined;
+  #credentialValidUntilMs = Infinity;
 
   constructor(connection: Connection, door: Door, options: ConnectionServerOptions, place: Place) {
     this.#connection = connection;
@@ -195,6 +198,34 @@ export class ClientSession implements ConnectionHandler, Peer {
     this.#answers.close();
   }
 
+  /**
+   * Closes the connection if its credential was revoked or has expired. Pending requests are dropped, so a
+   * waiting fetch returns nothing that was written after the revocation.
+   */
+  checkCredential(): void {
+    if (this.#closed) return;
+    const { audit, clock } = this.#options;
+    const { login, listener } = this.connection;
+    const validUntilMs = login.credentialValidUntilMs();
+    const remainingMs = validUntilMs - clock.now();
+    if (remainingMs <= 0) {
+      const actor = { principal: login.user ?? ANONYMOUS, clientHost: this.clientHost };
+      audit.doneOften(actor, 'connection.revoke', [`listener ${listener}`]);
+      this.#connection.destroy();
+      this.closed(undefined);
+      return;
+    }
+    if (validUntilMs === this.#credentialValidUntilMs) return;
+    this.#credentialValidUntilMs = validUntilMs;
+    this.#credentialTimer?.cancel();
+    if (validUntilMs === Infinity) return;
+    this.#credentialTimer = clock.setTimer(remainingMs, () => {
+      // Timers are monotonic and expiry is wall-clock time, so the token may still be valid.
+      this.#credentialValidUntilMs = Infinity;
+      this.checkCredential();
+    });
+  }
+
   data(bytes: Uint8Array): void {
     if (this.#closed) return;
     const nowMs = this.#options.clock.monotonic();
@@ -232,6 +263,7 @@ export class ClientSession implements ConnectionHandler, Peer {
       this.#options.logger.debug({ remote: this.remote, err: error }, 'a connection broke');
     this.#muted?.cancel();
     this.#linger?.cancel();
+    this.#credentialTimer?.cancel();
     this.#requests.close();
     this.#answers.close();
     this.#pipeline.close();
@@ -271,6 +303,7 @@ export class ClientSession implements ConnectionHandler, Peer {
       answer(answered);
       if (login.done) this.#requestsBeforeLogin = 0;
       if (login.failed) this.#refuse();
+      else this.checkCredential();
     };
     if (login.expectsBareMessage) {
       const authenticated = login.authenticate(received.frame);

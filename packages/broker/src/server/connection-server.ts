@@ -98,6 +98,11 @@ export class ConnectionServer {
     for (const session of this.#sessions) session.end();
   }
 
+  /** Closes the connections whose credential was revoked. Call it when credentials or tokens change. */
+  checkCredentials(): void {
+    for (const session of this.#sessions) session.checkCredential();
+  }
+
   /** Stops accepting; connections go on. */
   async stopListening(): Promise<void> {
     await Promise.all(this.#listeners.splice(0).map((listener) => listener.close()));

@@ -1,4 +1,5 @@
 // What a mechanism of SASL is to the broker: messages of the client go in, and after each it says how it goes on.
+import type { StoredCredential } from '../revocation.ts';
 
 export type Step =
   /** More is to come. */
@@ -11,6 +12,8 @@ export type Step =
       readonly untilMs?: number | undefined;
       /** By a delegation token, with which one gets no others. */
       readonly byToken?: boolean;
+      /** The credential that was verified, if it is stored in the metadata and can therefore be revoked. */
+      readonly credential?: StoredCredential | undefined;
     }
   /** With what the client is told; undefined: no more than that its credentials are not valid. */
   | { readonly kind: 'refused'; readonly reason?: string };

@@ -31,7 +31,7 @@ export interface LoginSurroundings extends TokenLoginSurroundings {
 
 /** @param sasl undefined: nobody is asked to log in */
 export function loginRulesOf(sasl: SaslSettings | undefined, surroundings: LoginSurroundings): LoginRules {
-  const { clock, failureDelayMs, members, random } = surroundings;
+  const { clock, failureDelayMs, image, members, random } = surroundings;
   const mechanisms = new Map(
     sasl?.mechanisms.map((mechanism): [string, OfferedMechanism] => [
       mechanism.name,
@@ -43,7 +43,7 @@ export function loginRulesOf(sasl: SaslSettings | undefined, surroundings: Login
       maxReauthMs: 0,
       begin: (caller) => peerExchange(members, random, caller.binding),
     });
-  return { open: sasl === undefined, mechanisms, clock, failureDelayMs };
+  return { open: sasl === undefined, mechanisms, clock, failureDelayMs, image };
 }
 
 function beginOf(
@@ -59,7 +59,12 @@ function beginOf(
     }
     const salt: SaltPassword = (password, salting) => saltedPassword(password, salting, threads);
     const kept = new KeptPasswords(image, salt, random);
-    return ({ address }) => plainExchange((user, password) => kept.check(user, password, address));
+    return ({ address }) =>
+      plainExchange(async (user, password) => {
+        // Looked up first: if the credential changes during the check, Login rejects the outdated one.
+        const credential = kept.find(user);
+        return (await kept.check(user, password, address)) && (credential ?? false);
+      });
   }
   if (name === 'OAUTHBEARER') {
     // Loaded only where tokens are taken.

@@ -2,7 +2,10 @@
 //
 // Must stay true: whoever is refused waits for his answer, and so does the client behind him: guessing is slow, and tells nothing by its time.
 import type { Clock } from '@moldau/runtime';
-import type { Exchange } from './exchange.ts';
+import { emptyImage } from '../../image/apply-change.ts';
+import type { MetadataImage } from '../../image/image.ts';
+import { canAuthenticate, validUntilMs, type StoredCredential } from '../revocation.ts';
+import { refused, type Exchange } from './exchange.ts';
 import { admits, advance, OPEN, type LoginAnswer, type LoginEvent, type LoginState } from './login-state.ts';
 import { PEER_MECHANISM } from './membership.ts';
 
@@ -29,6 +32,8 @@ export interface LoginRules {
   /** `connection.failed.authentication.delay.ms` */
   readonly failureDelayMs: () => number;
   readonly clock: Clock;
+  /** The current metadata, which holds the credentials that can be revoked. */
+  readonly image: () => MetadataImage;
 }
 
 /** Kafka's name for who has not authenticated. */
@@ -41,6 +46,8 @@ export class Login {
   readonly #caller: Caller;
   #state: LoginState;
   #exchange: Exchange | undefined;
+  /** From the last successful authentication. */
+  #credential: StoredCredential | undefined;
 
   constructor(rules: LoginRules, caller: Caller) {
     this.#rules = rules;
@@ -58,6 +65,15 @@ export class Login {
   /** He has shown a delegation token, not a password. */
   get byToken(): boolean {
     return this.#state.at === 'in' && this.#state.session.byToken;
+  }
+
+  /**
+   * When the credential stops being valid, in ms since the Unix epoch. See `validUntilMs`.
+   * @param image pass the image of a metadata proposal to check the credential atomically with it
+   */
+  credentialValidUntilMs(image?: MetadataImage): number {
+    if (this.#credential === undefined) return Infinity;
+    return validUntilMs(image ?? this.#rules.image(), this.#credential);
   }
 
   /** Somebody is logged in, or nobody need be. */
@@ -94,7 +110,14 @@ export class Login {
   }
 
   async authenticate(message: Uint8Array): Promise<LoginAnswer> {
-    const step = (await this.#exchange?.next(message)) ?? { kind: 'refused' };
+    const step = (await this.#exchange?.next(message)) ?? refused();
+    if (step.kind === 'accepted') {
+      const { image, clock } = this.#rules;
+      // The exchange read the credential at its start, which can be many seconds ago.
+      if (step.credential !== undefined && !canAuthenticate(image(), step.credential, clock.now()))
+        return this.#advance({ kind: 'step', step: refused() });
+      this.#credential = step.credential;
+    }
     return this.#advance({ kind: 'step', step });
   }
 
@@ -112,4 +135,4 @@ export class Login {
 
 /** Of who need not log in. */
 export const openLogin = (clock: Clock): Login =>
-  new Login({ open: true, mechanisms: new Map(), clock, failureDelayMs: () => 0 }, NOBODY);
+  new Login({ open: true, mechanisms: new Map(), clock, failureDelayMs: () => 0, image: emptyImage }, NOBODY);

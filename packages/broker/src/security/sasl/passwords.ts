@@ -54,12 +54,12 @@ export class KeptPasswords {
   /** @param address that the log-in comes from */
   async check(user: string, password: string, address: string): Promise<boolean> {
     const proof = createHmac('sha256', this.#key).update(password).digest();
-    if (this.#isShown(this.#kept(user), proof)) return true;
+    if (this.#isShown(this.find(user), proof)) return true;
     if (this.#waiting.of(address) >= MAX_WAITING) return false;
     if (this.#working) await new Promise<void>((resolve) => this.#waiting.add(address, resolve));
     this.#working = true;
     try {
-      const kept = this.#kept(user);
+      const kept = this.find(user);
       return this.#isShown(kept, proof) || (await this.#isRight(password, kept, proof));
     } finally {
       const next = this.#waiting.next();
@@ -68,7 +68,8 @@ export class KeptPasswords {
     }
   }
 
-  #kept(user: string): ScramCredential | undefined {
+  /** The credential that the user's password is checked against. */
+  find(user: string): ScramCredential | undefined {
     const { scramCredentials } = this.#image();
     return [ScramMechanism.SCRAM_SHA_256, ScramMechanism.SCRAM_SHA_512]
       .map((mechanism) => scramCredentials.get(scramKey(user, mechanism)))

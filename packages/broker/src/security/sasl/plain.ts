@@ -3,10 +3,11 @@
 //   [for whom, or empty] NUL [user] NUL [password]
 //
 // Must stay true: an unknown user takes as long as a known one with a wrong password.
+import type { StoredCredential } from '../revocation.ts';
 import { refused, type Exchange } from './exchange.ts';
 
-/** Whether the user has this password. */
-export type CheckPassword = (user: string, password: string) => boolean | Promise<boolean>;
+/** Returns false for a wrong password. Otherwise returns the stored credential, or true if there is none. */
+export type CheckPassword = (user: string, password: string) => boolean | Promise<StoredCredential | false>;
 
 const NOTHING = Buffer.alloc(0);
 /** One more than there may be. */
@@ -21,13 +22,18 @@ export function plainExchange(check: CheckPassword): Exchange {
         return refused(`Invalid SASL/PLAIN response: expected 3 tokens, got ${parts.length}`);
       if (user === '') return refused('Authentication failed: username not specified');
       if (password === '') return refused('Authentication failed: password not specified');
-      if (!(await check(user, password)))
-        return refused('Authentication failed: Invalid username or password');
+      const verified = await check(user, password);
+      if (verified === false) return refused('Authentication failed: Invalid username or password');
       if (forWhom !== '' && forWhom !== user)
         return refused(
           'Authentication failed: Client requested an authorization id that is different from username',
         );
-      return { kind: 'accepted', answer: NOTHING, user };
+      return {
+        kind: 'accepted',
+        answer: NOTHING,
+        user,
+        credential: verified === true ? undefined : verified,
+      };
     },
   };
 }

@@ -11,6 +11,8 @@ const users: ScramUsers = {
   credential: (user) =>
     user === 'user'
       ? {
+          user,
+          mechanism: 1,
           iterations: 4096,
           salt: 'W22ZaJ0SNY7soEsUEjb6gQ==',
           storedKey: 'WG5d8oPm3OtcPnkdi4Uo7BkeZkBFzpcXkuLmtbsT4qY=',

@@ -7,21 +7,20 @@
 //
 // Must stay true: somebody who is not known is asked for a proof like anybody else, always with the same salt, and refused only then.
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
+import type { DelegationToken } from '../../image/delegation-token.ts';
 import type { ScramCredential } from '../../image/scram-credential.ts';
 import type { TokenLogin } from '../tokens/token-logins.ts';
 import { refused, type Exchange, type Step } from './exchange.ts';
 
 export type ScramHash = 'sha256' | 'sha512';
 
-type Credential = Pick<ScramCredential, 'iterations' | 'salt' | 'storedKey' | 'serverKey'>;
-
 export interface ScramUsers {
   /** Undefined: there is no such user, or he has no credential of this mechanism. */
-  credential(user: string): Credential | undefined;
+  credential(user: string): ScramCredential | undefined;
   /** Undefined: there is no such token, or it is over. */
   token(id: string): Promise<TokenLogin | undefined>;
   /** That of some user, the same for the same number; undefined: there is none. */
-  some(number: number): Credential | undefined;
+  some(number: number): ScramCredential | undefined;
   /** A secret of this process, from which users who do not exist get their salt. */
   readonly pepper: Uint8Array;
 }
@@ -56,14 +55,15 @@ export function scramExchange(hash: ScramHash, users: ScramUsers, serverNonce: s
 interface First {
   readonly user: string;
   /** Of a token. */
-  readonly token: TokenLogin | undefined;
+  readonly token: DelegationToken | undefined;
   readonly forWhom: string | undefined;
   readonly bare: string;
   readonly said: string;
   readonly nonce: string;
   /** With the client's part twice. */
   readonly repeatedNonce: string;
-  readonly known: boolean;
+  /** Undefined for an unknown user. */
+  readonly credential: ScramCredential | undefined;
   readonly storedKey: Buffer;
   readonly serverKey: Buffer;
 }
@@ -86,20 +86,20 @@ async function begin(
   const both = nonce + serverNonce;
   return {
     user,
-    token,
+    token: token?.token,
     forWhom: groups['forWhom'] === undefined ? undefined : nameOf(groups['forWhom']),
     bare,
     said: `r=${both},s=${salt},i=${iterations}`,
     nonce: both,
     repeatedNonce: nonce + both,
-    known: credential !== undefined,
+    credential,
     storedKey: credential === undefined ? unknown : Buffer.from(credential.storedKey, 'base64'),
     serverKey: credential === undefined ? unknown : Buffer.from(credential.serverKey, 'base64'),
   };
 }
 
 /** For somebody who does not exist: it looks like that of somebody who does. */
-function madeUp(users: ScramUsers, seed: Buffer): Pick<Credential, 'salt' | 'iterations'> {
+function madeUp(users: ScramUsers, seed: Buffer): Pick<ScramCredential, 'salt' | 'iterations'> {
   const model = users.some(seed.readUInt32BE());
   const outputLength = model === undefined ? USUAL_SALT_BYTES : Buffer.byteLength(model.salt, 'base64');
   const salt = createHash('shake256', { outputLength }).update(seed).digest('base64');
@@ -121,17 +121,17 @@ function finish(hash: ScramHash, first: First, text: string): Step {
   if (proof.length !== signature.length) return refused();
   const clientKey = proof.map((byte, i) => byte ^ (signature[i] as number));
   const isHis = timingSafeEqual(createHash(hash).update(clientKey).digest(), first.storedKey);
-  if (!isHis || !first.known) return refused();
+  if (!isHis || first.credential === undefined) return refused();
   if (first.forWhom !== undefined && first.forWhom !== first.user)
     return refused(
       'Authentication failed: Client requested an authorization id that is different from username',
     );
   const answer = createHmac(hash, first.serverKey).update(signed).digest('base64');
-  const { user, token } = first;
+  const { user, token, credential } = first;
   const accepted = { kind: 'accepted', answer: Buffer.from(`v=${answer}`) } as const;
   return token === undefined
-    ? { ...accepted, user }
-    : { ...accepted, user: token.owner, untilMs: token.untilMs, byToken: true };
+    ? { ...accepted, user, credential }
+    : { ...accepted, user: token.owner, untilMs: token.expiresMs, byToken: true, credential: token };
 }
 
 const nameOf = (encoded: string): string => encoded.replaceAll('=2C', ',').replaceAll('=3D', '=');

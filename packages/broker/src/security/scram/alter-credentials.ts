@@ -1,10 +1,14 @@
-// Decides AlterUserScramCredentials (KIP-554): each user's credential is set or taken away, or it is said why not; codes and texts are Kafka's.
+// Decides AlterUserScramCredentials (KIP-554). Error codes and messages are Kafka's.
+//
+// Invariants: deleting a user's last credential removes the user's delegation tokens in the same commit. A
+// password can be changed even when the credential pool is full.
 import { createHash, createHmac } from 'node:crypto';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { MetadataChange } from '../../image/change.ts';
 import type { MetadataImage } from '../../image/image.ts';
 import { scramKey, ScramMechanism, type ScramCredential } from '../../image/scram-credential.ts';
 import { refusal, SUCCESS, type Outcome } from '../../settings/outcome.ts';
+import { removeTokensOf } from '../tokens/change-tokens.ts';
 
 export interface CredentialDeletion {
   readonly name: string;
@@ -26,6 +30,9 @@ const MIN_ITERATIONS = 4096;
 const MAX_ITERATIONS = 16_384;
 /** Credentials in the cluster: each is held in memory and in the metadata's snapshots. */
 export const MAX_CREDENTIALS = 100_000;
+/** Without these limits a single credential could fill the metadata. Kafka's clients send a 26-byte salt. */
+const MAX_NAME_LENGTH = 1024;
+const MAX_SALT_BYTES = 1024;
 
 const HASHES: Readonly<Record<number, 'sha256' | 'sha512'>> = {
   [ScramMechanism.SCRAM_SHA_256]: 'sha256',
@@ -50,6 +57,7 @@ export function alterCredentials(
   for (const { name } of [...deletions, ...upsertions]) (seen.has(name) ? twice : seen).add(name);
   const answers = new Map<string, Outcome>();
   const removed: string[] = [];
+  const deletedUsers = new Set<string>();
   const added: ScramCredential[] = [];
   for (const name of twice)
     answers.set(
@@ -61,17 +69,29 @@ export function alterCredentials(
     const key = scramKey(name, mechanism);
     const problem = userProblem(name, mechanism) ?? (image.scramCredentials.has(key) ? undefined : ABSENT);
     answers.set(name, problem ?? SUCCESS);
-    if (problem === undefined) removed.push(key);
+    if (problem !== undefined) continue;
+    removed.push(key);
+    const hasOther = Object.values(ScramMechanism).some(
+      (other) => other !== mechanism && image.scramCredentials.has(scramKey(name, other)),
+    );
+    if (!hasOther) deletedUsers.add(name);
   }
+  let count = image.scramCredentials.size - removed.length;
   for (const upsertion of upsertions) {
     if (twice.has(upsertion.name)) continue;
-    const problem = upsertionProblem(upsertion) ?? roomProblem(image.scramCredentials.size + added.length);
+    const previous = image.scramCredentials.get(scramKey(upsertion.name, upsertion.mechanism));
+    const problem = upsertionProblem(upsertion) ?? (previous === undefined ? roomProblem(count) : undefined);
     answers.set(upsertion.name, problem ?? SUCCESS);
-    if (problem === undefined) added.push(hashed(upsertion));
+    if (problem !== undefined) continue;
+    if (previous === undefined) count += 1;
+    const createdVersion = previous === undefined ? image.version : previous.createdVersion;
+    added.push({ ...hashed(upsertion), ...(createdVersion === undefined ? {} : { createdVersion }) });
   }
   const changed = added.length + removed.length > 0;
   return {
-    changes: changed ? [{ kind: 'scram-credentials-changed', added, removed }] : [],
+    changes: changed
+      ? [{ kind: 'scram-credentials-changed', added, removed }, ...removeTokensOf(image, deletedUsers)]
+      : [],
     answer: [...answers].map(([user, outcome]) => ({ user, ...outcome })),
   };
 }
@@ -88,11 +108,16 @@ function userProblem(user: string, mechanism: number): Outcome | undefined {
   return undefined;
 }
 
-function upsertionProblem({ name, mechanism, iterations }: CredentialUpsertion): Outcome | undefined {
+function upsertionProblem({ name, mechanism, iterations, salt }: CredentialUpsertion): Outcome | undefined {
   const problem = userProblem(name, mechanism);
   if (problem !== undefined) return problem;
   if (iterations < MIN_ITERATIONS) return refusal(ErrorCode.UNACCEPTABLE_CREDENTIAL, 'Too few iterations');
   if (iterations > MAX_ITERATIONS) return refusal(ErrorCode.UNACCEPTABLE_CREDENTIAL, 'Too many iterations');
+  if (name.length > MAX_NAME_LENGTH || salt.length > MAX_SALT_BYTES)
+    return refusal(
+      ErrorCode.UNACCEPTABLE_CREDENTIAL,
+      `The user name has ${name.length} characters and the salt ${salt.length} bytes. The limits are ${MAX_NAME_LENGTH} and ${MAX_SALT_BYTES}.`,
+    );
   return undefined;
 }
 

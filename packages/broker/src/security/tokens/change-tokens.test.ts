@@ -67,6 +67,21 @@ test('one user cannot take the room of all others', () => {
   assert.equal(create('bo', 1, many), ErrorCode.POLICY_VIOLATION);
 });
 
+test('large requesters leave the reserved slots to requesters that hold few', () => {
+  const longNames = ['x'.repeat(32_000)];
+  let image = emptyImage();
+  const create = (requester: string, renewers: string[]): boolean => {
+    const request = { ...asked(`t-${image.version}`, requester), renewers };
+    const { changes } = createToken(image, request, 0, LIFETIMES, 0);
+    image = applyChanges(image, changes);
+    return changes.length > 0;
+  };
+  for (const renewers of [longNames, ['x'.repeat(5000)]])
+    for (let user = 0; user < 20; user++) while (create(`eve-${user}`, renewers));
+  assert.ok(encodeSnapshot(image).length < 5_000_000);
+  for (let user = 0; user < 100; user++) assert.ok(create(`bob-${user}`, []));
+});
+
 test('a secret tells whose it is, under the key that it was made with only', () => {
   const id = 'AAECAwQFBgcICQoLDA0ODw';
   const secret = secretOf(id, 'key');

@@ -1,108 +1,137 @@
-// Decides what becomes of delegation tokens (KIP-48): each is made, renewed and ended by who may; codes are Kafka's.
+// Decides the creation, renewal and expiry of delegation tokens (KIP-48). Error codes are Kafka's.
 //
-//   made --renewed, until `maxMs` at most--> ... --not renewed in time, or told to end--> over
+//   created --renewed, up to `maxMs`--> ... --not renewed in time, or expired by request--> expired
 //
-// A token that is over is gone for everybody at once; the next one that is made takes it out of the metadata.
+// An expired token is invalid immediately. The next token creation removes it from the metadata.
+//
+// Invariants: an administrator can shorten another user's token but never extend it. No small set of
+// principals can use up the token pool.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { MetadataChange } from '../../image/change.ts';
 import type { DelegationToken } from '../../image/delegation-token.ts';
 import type { MetadataImage } from '../../image/image.ts';
 import type { TokenSettings } from '../../settings/token-settings.ts';
 
-/** In the cluster, and of those that one user has asked for: nobody takes the room of all others. */
+/** Size of the cluster's token pool, in slots. A token with names of usual length takes one slot. */
 export const MAX_TOKENS = 10_000;
+/** Slots that one requester may hold. */
 export const MAX_TOKENS_OF_ONE = 1000;
+/** Valid tokens cannot be evicted, so the end of the pool is reserved for requesters that hold few slots. */
+export const RESERVED_TOKENS = 2000;
+export const MAX_RESERVED_TOKENS_OF_ONE = 5;
 export const MAX_RENEWERS = 100;
-/** Characters in the names of a token's users together. */
+/** A token takes one slot for every so many characters in the names of its principals. */
+const SLOT_CHARACTERS = 512;
+/** Total length of the owner's and the renewers' names. */
 const MAX_NAMES_LENGTH = 32_767;
 
 export interface TokenDecision {
   readonly changes: readonly MetadataChange[];
-  /** What has become of the token, or why nothing has. */
+  /** The token after the change, or the error. */
   readonly answer: DelegationToken | ErrorCode;
 }
 
 export type Lifetimes = Pick<TokenSettings, 'maxLifetimeMs' | 'expiryMs'>;
 
-/** @param maxLifetimeMs 0 or less: as long as may be */
+type TokenRequest = Pick<DelegationToken, 'id' | 'owner' | 'requester' | 'renewers'>;
+
+/** @param maxLifetimeMs 0 or less selects `delegation.token.max.lifetime.ms` */
 export function createToken(
   image: MetadataImage,
-  asked: Pick<DelegationToken, 'id' | 'owner' | 'requester' | 'renewers'>,
+  request: TokenRequest,
   maxLifetimeMs: number,
   lifetimes: Lifetimes,
   nowMs: number,
 ): TokenDecision {
-  const length = [asked.owner, ...asked.renewers].reduce((sum, name) => sum + name.length, 0);
   const all = [...image.delegationTokens.values()];
   const valid = all.filter((token) => isValid(token, nowMs));
-  const ofOne = valid.filter(({ requester }) => requester === asked.requester);
-  if (
-    valid.length >= MAX_TOKENS ||
-    ofOne.length >= MAX_TOKENS_OF_ONE ||
-    asked.renewers.length > MAX_RENEWERS ||
-    length > MAX_NAMES_LENGTH
-  )
-    return { changes: [], answer: ErrorCode.POLICY_VIOLATION };
+  if (!fits(request, valid)) return { changes: [], answer: ErrorCode.POLICY_VIOLATION };
   const maxMs = later(nowMs, shorter(maxLifetimeMs, lifetimes.maxLifetimeMs));
   const expiresMs = Math.min(maxMs, later(nowMs, lifetimes.expiryMs));
-  const token = { ...asked, issuedMs: nowMs, expiresMs, maxMs };
+  const token = { ...request, issuedMs: nowMs, expiresMs, maxMs };
   const removed = all.filter((each) => !isValid(each, nowMs)).map(({ id }) => id);
   return { changes: [{ kind: 'delegation-tokens-changed', added: [token], removed }], answer: token };
 }
 
-/** @param periodMs 0 or less: as long as may be */
-export const renewToken = (
+function fits(request: TokenRequest, valid: readonly DelegationToken[]): boolean {
+  if (request.renewers.length > MAX_RENEWERS || namesLength(request) > MAX_NAMES_LENGTH) return false;
+  const total = slots([request, ...valid]);
+  const own = slots([request, ...valid.filter(({ requester }) => requester === request.requester)]);
+  const ownLimit = total > MAX_TOKENS - RESERVED_TOKENS ? MAX_RESERVED_TOKENS_OF_ONE : MAX_TOKENS_OF_ONE;
+  return total <= MAX_TOKENS && own <= ownLimit;
+}
+
+const namesLength = ({ owner, renewers }: TokenRequest): number =>
+  renewers.reduce((sum, name) => sum + name.length, owner.length);
+
+const slots = (tokens: readonly TokenRequest[]): number =>
+  tokens.reduce((sum, token) => sum + Math.ceil(namesLength(token) / SLOT_CHARACTERS), 0);
+
+/** @param periodMs 0 or less selects `delegation.token.expiry.time.ms` */
+export function renewToken(
   image: MetadataImage,
   id: string | undefined,
-  by: string,
+  principal: string,
   periodMs: number,
   { expiryMs }: Lifetimes,
   nowMs: number,
-): TokenDecision => endToken(image, id, by, later(nowMs, shorter(periodMs, expiryMs)), nowMs);
+): TokenDecision {
+  const token = id === undefined ? undefined : image.delegationTokens.get(id);
+  if (token === undefined) return failed(ErrorCode.DELEGATION_TOKEN_NOT_FOUND);
+  if (!isOwnerOrRenewer(token, principal)) return failed(ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH);
+  return setExpiry(token, later(nowMs, shorter(periodMs, expiryMs)), nowMs);
+}
 
-/** @param inMs negative: now */
+/**
+ * @param periodMs the remaining lifetime; a negative value removes the token
+ * @param isAdministrator the principal may expire tokens that it neither owns nor renews (not in Kafka)
+ */
 export function expireToken(
   image: MetadataImage,
   id: string | undefined,
-  by: string,
-  inMs: number,
+  principal: string,
+  periodMs: number,
   nowMs: number,
+  isAdministrator = false,
 ): TokenDecision {
-  const token = changeable(image, id, by);
-  if (inMs >= 0 || typeof token === 'number') return endToken(image, id, by, later(nowMs, inMs), nowMs);
+  const token = id === undefined ? undefined : image.delegationTokens.get(id);
+  if (token === undefined) return failed(ErrorCode.DELEGATION_TOKEN_NOT_FOUND);
+  const mayExtend = isOwnerOrRenewer(token, principal);
+  if (!mayExtend && !isAdministrator) return failed(ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH);
+  if (periodMs >= 0)
+    return setExpiry(token, Math.min(later(nowMs, periodMs), mayExtend ? Infinity : token.expiresMs), nowMs);
   return {
     changes: [{ kind: 'delegation-tokens-changed', added: [], removed: [token.id] }],
     answer: { ...token, expiresMs: nowMs },
   };
 }
 
+/**
+ * Removes the tokens of deleted users. That includes tokens they requested for another owner, because the
+ * requester received the token's secret.
+ */
+export function removeTokensOf(image: MetadataImage, users: ReadonlySet<string>): MetadataChange[] {
+  const removed = [...image.delegationTokens.values()]
+    .filter(({ owner, requester }) => users.has(owner) || users.has(requester))
+    .map(({ id }) => id);
+  return removed.length === 0 ? [] : [{ kind: 'delegation-tokens-changed', added: [], removed }];
+}
+
 export const isValid = ({ expiresMs }: DelegationToken, nowMs: number): boolean => expiresMs > nowMs;
 
-function endToken(
-  image: MetadataImage,
-  id: string | undefined,
-  by: string,
-  endsMs: number,
-  nowMs: number,
-): TokenDecision {
-  const token = changeable(image, id, by);
-  if (typeof token === 'number') return { changes: [], answer: token };
-  if (!isValid(token, nowMs)) return { changes: [], answer: ErrorCode.DELEGATION_TOKEN_EXPIRED };
-  const next = { ...token, expiresMs: Math.min(token.maxMs, endsMs) };
+function setExpiry(token: DelegationToken, expiresMs: number, nowMs: number): TokenDecision {
+  if (!isValid(token, nowMs)) return failed(ErrorCode.DELEGATION_TOKEN_EXPIRED);
+  const next = { ...token, expiresMs: Math.min(token.maxMs, expiresMs) };
   return { changes: [{ kind: 'delegation-tokens-changed', added: [next], removed: [] }], answer: next };
 }
 
-/** The token, or why he may not change it. */
-function changeable(image: MetadataImage, id: string | undefined, by: string): DelegationToken | ErrorCode {
-  const token = id === undefined ? undefined : image.delegationTokens.get(id);
-  if (token === undefined) return ErrorCode.DELEGATION_TOKEN_NOT_FOUND;
-  return by === token.owner || token.renewers.includes(by)
-    ? token
-    : ErrorCode.DELEGATION_TOKEN_OWNER_MISMATCH;
-}
+const failed = (error: ErrorCode): TokenDecision => ({ changes: [], answer: error });
 
-const shorter = (askedMs: number, mostMs: number): number =>
-  askedMs > 0 ? Math.min(askedMs, mostMs) : mostMs;
+const isOwnerOrRenewer = ({ owner, renewers }: DelegationToken, principal: string): boolean =>
+  principal === owner || renewers.includes(principal);
 
-/** Settings may be as long as 64 bits are. */
+const shorter = (requestedMs: number, maxMs: number): number =>
+  requestedMs > 0 ? Math.min(requestedMs, maxMs) : maxMs;
+
+/** Saturates, because the configs are 64-bit values. */
 const later = (nowMs: number, ms: number): number => Math.min(nowMs + ms, Number.MAX_SAFE_INTEGER);

@@ -15,9 +15,7 @@ const SALT_BYTES = 24;
 
 export interface TokenLogin {
   readonly credential: ScramCredential;
-  /** For whom. */
-  readonly owner: string;
-  readonly untilMs: number;
+  readonly token: DelegationToken;
 }
 
 export interface TokenLoginSurroundings {
@@ -52,7 +50,7 @@ export class TokenLogins {
       made = this.#make(token, tokenKey);
       this.#made.set(token, made);
     }
-    return { credential: await made, owner: token.owner, untilMs: token.expiresMs };
+    return { credential: await made, token };
   }
 
   async #make({ id }: DelegationToken, key: string): Promise<ScramCredential> {

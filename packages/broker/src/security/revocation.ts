@@ -1,0 +1,35 @@
+// Decides whether the credential that a connection authenticated with has been revoked.
+//
+// Only credentials stored in the metadata can be revoked: SCRAM credentials (also when used for PLAIN) and
+// delegation tokens. Kafka checks them at authentication only. We check them for the life of the connection.
+//
+// Invariants:
+// - The result depends only on the current image, so a broker that skips intermediate images still sees a
+//   revocation. Deleting and recreating a user revokes the old user's connections.
+// - A password change does not revoke established connections, so passwords can be rotated without an outage.
+import type { DelegationToken } from '../image/delegation-token.ts';
+import type { MetadataImage } from '../image/image.ts';
+import { scramKey, type ScramCredential } from '../image/scram-credential.ts';
+
+/** A credential as the metadata held it when the client authenticated. */
+export type StoredCredential = ScramCredential | DelegationToken;
+
+const isToken = (credential: StoredCredential): credential is DelegationToken => 'owner' in credential;
+
+/**
+ * When a connection that authenticated with `credential` must be closed, in ms since the Unix epoch.
+ * Returns -Infinity if the credential was deleted, and Infinity if it does not expire.
+ */
+export function validUntilMs(image: MetadataImage, credential: StoredCredential): number {
+  if (isToken(credential)) return image.delegationTokens.get(credential.id)?.expiresMs ?? -Infinity;
+  const current = image.scramCredentials.get(scramKey(credential.user, credential.mechanism));
+  return current !== undefined && current.createdVersion === credential.createdVersion ? Infinity : -Infinity;
+}
+
+/** Whether an authentication that started with `credential` may still complete. */
+export function canAuthenticate(image: MetadataImage, credential: StoredCredential, nowMs: number): boolean {
+  if (validUntilMs(image, credential) <= nowMs) return false;
+  if (isToken(credential)) return true;
+  const current = image.scramCredentials.get(scramKey(credential.user, credential.mechanism));
+  return current?.storedKey === credential.storedKey;
+}
