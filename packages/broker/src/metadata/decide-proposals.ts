@@ -8,6 +8,15 @@ import { MetadataError } from './metadata-store.ts';
 /** As many partitions, access rules and credentials as there may be, with names of usual length, take half of it. */
 export const DEFAULT_MAX_BYTES = 64 << 20;
 
+/**
+ * Extra space for ACLs, credentials and quotas. A client that fills the metadata with topics or group configs must
+ * not be able to stop an administrator from locking it out.
+ */
+export const SECURITY_RESERVE_BYTES = 1 << 20;
+
+const restrictsClients = ({ kind }: MetadataChange): boolean =>
+  kind === 'acls-changed' || kind === 'scram-credentials-changed' || kind === 'client-quotas-changed';
+
 /** What those are told for whom there is no room. */
 export function fullError(): MetadataError {
   return new MetadataError(
@@ -77,7 +86,8 @@ export function decideAll(group: readonly Proposal[], start: MetadataImage, room
     }
     const own = decided.map((change) => JSON.stringify(change));
     const bytes = own.reduce((sum, text) => sum + text.length, 0);
-    if (bytes > left && decided.some(addsMetadata)) {
+    const reserve = decided.every(restrictsClients) ? SECURITY_RESERVE_BYTES : 0;
+    if (bytes > left + reserve && decided.some(addsMetadata)) {
       tooMuch.push(proposal);
       continue;
     }

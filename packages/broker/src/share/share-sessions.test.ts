@@ -1,8 +1,15 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { ShareSession, ShareSessions } from './share-sessions.ts';
 
-const connection = { onClosed: () => () => {} };
+const connectionOf = (principal: string) => ({
+  principal,
+  clientHost: '/host',
+  connection: {},
+  onClosed: () => () => {},
+});
+const connection = connectionOf('ada');
 const at = (partition: number) => ({ topicId: 'jobs', partition });
 
 test('a session that ends while its partitions are added or forgotten takes and gives no room for them', () => {
@@ -32,4 +39,23 @@ test('where partitions are too many, a much larger session gives way', () => {
   for (let partition = 0; partition < 10; partition++) sessions.add(greedy!, at(partition));
   assert.deepEqual([sessions.add(greedy!, at(10)), sessions.add(modest!, at(0))], [false, true]);
   assert.deepEqual(ended, ['greedy']);
+});
+
+test('a connection that holds every session loses them to other clients, down to an equal share', () => {
+  const sessions = new ShareSessions({ maxSessions: 10, maxPartitions: 10 }, () => {});
+  const open = (client: typeof connection, group: string): number =>
+    Array.from({ length: 20 }, (_, member) => sessions.create(group, `${member}`, client)).filter(
+      (session) => session !== ErrorCode.SHARE_SESSION_LIMIT_REACHED,
+    ).length;
+  const eve = connectionOf('eve');
+  assert.deepEqual([open(eve, 'a'), open(connectionOf('bob'), 'b'), open(eve, 'c')], [10, 5, 0]);
+  assert.equal(sessions.size, 10);
+});
+
+test('a principal cannot take all partitions with many small sessions', () => {
+  const sessions = new ShareSessions({ maxSessions: 100, maxPartitions: 10 }, () => {});
+  const read = (principal: string, memberId: string): boolean =>
+    sessions.add(sessions.create('group', memberId, connectionOf(principal)) as ShareSession, at(0));
+  for (let member = 0; member < 10; member++) read('eve', `${member}`);
+  assert.deepEqual([read('eve', 'more'), read('bob', 'first')], [false, true]);
 });

@@ -3,8 +3,10 @@
 //   epoch 0 --> new --> 1, 2, ... each request the next one --> epoch -1, or the end of the connection: closed, what the member has goes to others
 //
 // Must stay true: a member has one session here; a session never outlives its connection; there are never more than `maxSessions`, nor more partitions in all of
-// them than `maxPartitions`.
+// them than `maxPartitions`. When either limit is reached, the client that holds the most loses a session
+// (fairness/fair-pool.ts).
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { FairPool, holderOf, type HolderPath, type PoolClient } from '../fairness/fair-pool.ts';
 
 export const FINAL_EPOCH = -1;
 export const INITIAL_EPOCH = 0;
@@ -15,7 +17,7 @@ export interface SessionPartition {
   readonly partition: number;
 }
 
-export interface SessionConnection {
+export interface SessionConnection extends PoolClient {
   onClosed(callback: () => void): () => void;
 }
 
@@ -37,6 +39,8 @@ export class ShareSession {
   ended = false;
   /** From then on: resolves when others can get what it had. */
   released: Promise<void> | undefined;
+  /** The client that the session is charged to. */
+  holder: HolderPath = [];
   forgetConnection: () => void = () => {};
 
   constructor(groupId: string, memberId: string) {
@@ -58,8 +62,9 @@ export class ShareSessions {
   /** By group, then by member. */
   readonly #sessions = new Map<string, Map<string, ShareSession>>();
   readonly #onEnd: (session: ShareSession) => void;
-  #count = 0;
-  #partitions = 0;
+  readonly #slots = new FairPool<ShareSession>();
+  /** Weighted by the number of partitions. */
+  readonly #partitions = new FairPool<ShareSession>();
 
   /** @param onEnd the member is gone, or has closed its session */
   constructor(limits: ShareSessionLimits, onEnd: (session: ShareSession) => void) {
@@ -68,7 +73,7 @@ export class ShareSessions {
   }
 
   get size(): number {
-    return this.#count;
+    return this.#slots.weight;
   }
 
   hasGroup(groupId: string): boolean {
@@ -79,11 +84,14 @@ export class ShareSessions {
   create(groupId: string, memberId: string, connection: SessionConnection): ShareSession | ErrorCode {
     const before = this.#sessions.get(groupId)?.get(memberId);
     if (before !== undefined) this.#remove(before);
-    if (this.#count >= this.#limits.maxSessions) return ErrorCode.SHARE_SESSION_LIMIT_REACHED;
+    const holder = holderOf(connection);
+    if (this.size >= this.#limits.maxSessions && !this.#evict(this.#slots.victimFor(holder)))
+      return ErrorCode.SHARE_SESSION_LIMIT_REACHED;
     const session = new ShareSession(groupId, memberId);
     const members = this.#sessions.get(groupId) ?? new Map<string, ShareSession>();
     this.#sessions.set(groupId, members.set(memberId, session));
-    this.#count++;
+    session.holder = holder;
+    this.#slots.set(session, holder);
     session.forgetConnection = connection.onClosed(() => this.end(session));
     return session;
   }
@@ -103,14 +111,14 @@ export class ShareSessions {
     const key = keyOf(partition);
     // One that has ended counts no more.
     if (session.ended || session.partitions.has(key)) return true;
-    if (this.#partitions >= this.#limits.maxPartitions && !this.#makeRoomFor(session)) return false;
+    if (this.#partitions.weight >= this.#limits.maxPartitions && !this.#makeRoomFor(session)) return false;
     session.partitions.set(key, partition);
-    this.#partitions++;
+    this.#countPartitions(session);
     return true;
   }
 
   forget(session: ShareSession, partition: SessionPartition): void {
-    if (session.partitions.delete(keyOf(partition)) && !session.ended) this.#partitions--;
+    if (session.partitions.delete(keyOf(partition)) && !session.ended) this.#countPartitions(session);
   }
 
   /** The member gives up what it has. */
@@ -120,23 +128,29 @@ export class ShareSessions {
     this.#onEnd(session);
   }
 
-  /** The largest one ends, unless it is of about the same size: those would send each other away in turn. */
+  /** A whole session is evicted for one partition, so holders of similar size need a wide margin. */
   #makeRoomFor(session: ShareSession): boolean {
-    const all = this.#sessions.values().flatMap((members) => members.values());
-    const largest = all.reduce((one, other) => (other.partitions.size > one.partitions.size ? other : one));
-    if (largest.partitions.size <= 2 * (session.partitions.size + 1)) return false;
-    this.end(largest);
-    return true;
+    const exceeds = (other: number, own: number): boolean => other > 2 * (own + 1);
+    return this.#evict(this.#partitions.victimFor([...session.holder, session], exceeds));
+  }
+
+  #evict(victim: ShareSession | undefined): boolean {
+    if (victim !== undefined) this.end(victim);
+    return victim !== undefined;
+  }
+
+  #countPartitions(session: ShareSession): void {
+    this.#partitions.set(session, [...session.holder, session], session.partitions.size);
   }
 
   #remove(session: ShareSession): void {
-    const { groupId, memberId, partitions } = session;
+    const { groupId, memberId } = session;
     session.ended = true;
     session.forgetConnection();
     const members = this.#sessions.get(groupId);
     members?.delete(memberId);
     if (members?.size === 0) this.#sessions.delete(groupId);
-    this.#count--;
-    this.#partitions -= partitions.size;
+    this.#slots.delete(session);
+    this.#partitions.delete(session);
   }
 }

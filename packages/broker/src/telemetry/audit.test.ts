@@ -74,3 +74,10 @@ test('a request about very many things, or a very long name, is told shortly', (
   assert.equal(lines[0]?.['what'], `${'x'.repeat(300)}…`);
   assert.equal(lines[100]?.['more'], 50);
 });
+
+test("a client that is denied on many resources does not hide another client's denial", () => {
+  const { audit, lines } = auditAt({ nowMs: 0 });
+  for (let i = 0; i < MAX_COUNTED + 500; i += 1) audit.refused(BOB, 'read', `topic ${i}`);
+  audit.refused({ ...BOB, principal: 'eve' }, 'write', 'topic pay');
+  assert.equal(lines.at(-1)?.['user'], 'eve');
+});

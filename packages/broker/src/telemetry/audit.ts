@@ -5,6 +5,7 @@
 //
 // Must stay true: names only, no values: what is secret is never handed to this; what happens a thousand times a second makes one line a minute.
 import type { Clock } from '@moldau/runtime';
+import { FairPool } from '../fairness/fair-pool.ts';
 import type { Logger } from './logger.ts';
 
 const PERIOD_MS = 60_000;
@@ -25,6 +26,8 @@ export class Audit {
   readonly #clock: Pick<Clock, 'monotonic'>;
   /** How often each has happened since its line. */
   readonly #counted = new Map<string, { readonly sinceMs: number; times: number }>();
+  /** Keeps a client that is denied on many resources from hiding the denials of other clients. */
+  readonly #pool = new FairPool<string>();
   #uncounted = 0;
 
   constructor(logger: Logger, clock: Pick<Clock, 'monotonic'>) {
@@ -56,11 +59,12 @@ export class Audit {
       before.times += 1;
       return;
     }
-    if (before === undefined && !this.#hasRoom(nowMs)) {
+    if (before === undefined && !this.#hasRoom(actor, nowMs)) {
       this.#uncounted += 1;
       return;
     }
     this.#counted.set(key, { sinceMs: nowMs, times: 0 });
+    this.#pool.set(key, [actor.principal, actor.clientHost]);
     this.#write(actor, action, {
       ...fields,
       what: shortened(what),
@@ -70,14 +74,21 @@ export class Audit {
     this.#uncounted = 0;
   }
 
-  #hasRoom(nowMs: number): boolean {
+  #hasRoom({ principal, clientHost }: Actor, nowMs: number): boolean {
     if (this.#counted.size < MAX_COUNTED) return true;
     for (const [key, { sinceMs }] of this.#counted) {
       // They are in the order in which they came.
       if (nowMs - sinceMs < PERIOD_MS) break;
       this.#counted.delete(key);
+      this.#pool.delete(key);
     }
-    return this.#counted.size < MAX_COUNTED;
+    if (this.#counted.size < MAX_COUNTED) return true;
+    const victim = this.#pool.victimFor([principal, clientHost]);
+    if (victim === undefined) return false;
+    this.#uncounted += this.#counted.get(victim)?.times ?? 0;
+    this.#counted.delete(victim);
+    this.#pool.delete(victim);
+    return true;
   }
 
   #write({ principal, clientHost }: Actor, audit: string, fields: Readonly<Record<string, unknown>>): void {

@@ -4,9 +4,10 @@
 //   sessions     `max.incremental.fetch.session.cache.slots`; of one connection SESSIONS_OF_CONNECTION
 //   partitions   of all sessions together, as far as `moldau.memory.max.bytes` allows; of one a quarter of them
 //
-// Must stay true: never more sessions than slots; a session in use within the last two minutes is not pushed out by a smaller one; where the
-// partitions are too many, the largest session goes first, and never for one that is as large.
+// Must stay true: never more sessions than slots; a session in use within the last two minutes is evicted only if its client holds more than a
+// fair share (fairness/fair-pool.ts); where the partitions are too many, the largest session goes first.
 import type { Random } from '@moldau/runtime';
+import { FairPool, holderOf, type PoolClient } from '../../fairness/fair-pool.ts';
 import { FetchSession } from './fetch-session.ts';
 import type { FetchTargets } from './fetch-targets.ts';
 
@@ -16,9 +17,7 @@ export const SESSION_EVICTION_MS = 120_000;
 export const SESSIONS_OF_CONNECTION = 8;
 
 /** Who a session belongs to: the connection that used it last. */
-export interface SessionOwner {
-  /** The same object for all requests of a connection. */
-  readonly connection: object;
+export interface SessionOwner extends PoolClient {
   onClosed(callback: () => void): () => void;
 }
 
@@ -42,6 +41,7 @@ export class FetchSessionCache {
   readonly #ownerOf = new Map<FetchSession, object>();
   /** What each session counts for: its targets may have changed since. */
   readonly #sizes = new Map<FetchSession, number>();
+  readonly #slots = new FairPool<FetchSession>();
   #partitions = 0;
 
   constructor(limits: SessionLimits, random: Random) {
@@ -81,6 +81,7 @@ export class FetchSessionCache {
     this.#sessions.delete(id);
     this.#partitions -= this.#sizes.get(session) ?? 0;
     this.#sizes.delete(session);
+    this.#slots.delete(session);
     this.#disown(session);
   }
 
@@ -112,11 +113,12 @@ export class FetchSessionCache {
       const [oldest] = own as Iterable<FetchSession> as [FetchSession];
       this.remove(oldest.id);
     }
-    if (this.#sessions.size >= this.#limits.slots && !this.#freeSlot(size, nowMs)) return false;
+    if (this.#sessions.size >= this.#limits.slots && !this.#freeSlot(size, nowMs) && !this.#evictFor(owner))
+      return false;
     while (this.#partitions + size > this.#limits.maxPartitions) {
       const largest = this.#largest();
-      if ((this.#sizes.get(largest) as number) <= size) return false;
-      this.remove(largest.id);
+      if ((this.#sizes.get(largest) as number) > size) this.remove(largest.id);
+      else if (!this.#evictFor(owner)) return false;
     }
     return true;
   }
@@ -128,6 +130,12 @@ export class FetchSessionCache {
     if (!idle && !smaller) return false;
     this.remove(oldest.id);
     return true;
+  }
+
+  #evictFor(owner: SessionOwner): boolean {
+    const victim = this.#slots.victimFor(holderOf(owner));
+    if (victim !== undefined) this.remove(victim.id);
+    return victim !== undefined;
   }
 
   #largest(): FetchSession {
@@ -159,6 +167,7 @@ export class FetchSessionCache {
       this.#owners.set(connection, owned);
     }
     owned.sessions.add(session);
+    this.#slots.set(session, holderOf(owner));
     this.#ownerOf.set(session, connection);
   }
 

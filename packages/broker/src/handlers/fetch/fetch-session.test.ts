@@ -44,6 +44,8 @@ const targetsOver = (partitions: number): Promise<FetchTargets> =>
   targetsOf(request(Object.fromEntries(Array.from({ length: partitions }, (_, i) => [i, 0]))));
 
 class Owner implements SessionOwner {
+  principal = 'ada';
+  readonly clientHost = '/host';
   readonly connection = {};
   readonly callbacks = new Set<() => void>();
   onClosed(callback: () => void): () => void {
@@ -169,4 +171,13 @@ test('one connection has a few sessions at most: the oldest goes', async () => {
     ids.push(cache.create(true, await targetsOver(1), 0, owner)!.id);
   assert.equal(cache.size, SESSIONS_OF_CONNECTION);
   assert.equal(cache.get(ids[0]!), undefined);
+});
+
+test('a principal that fills the cache from many connections loses a session to another principal', async () => {
+  const cache = new FetchSessionCache({ slots: 4, maxPartitions: 1000 }, new SeededRandom(1));
+  const open = async (principal: string): Promise<boolean> =>
+    cache.create(true, await targetsOver(1), 0, Object.assign(new Owner(), { principal })) !== undefined;
+  for (let slot = 0; slot < 4; slot++) await open('eve');
+  assert.deepEqual([await open('eve'), await open('bob'), await open('eve')], [false, true, false]);
+  assert.equal(cache.size, 4);
 });

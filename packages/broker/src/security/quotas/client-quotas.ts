@@ -57,7 +57,7 @@ export class ClientQuotas {
   /** Counts a produce request of so many bytes; how long its client has to be held back, in ms. */
   produced(client: QuotaClient, bytes: number, nowMs: number): number {
     const found = this.#limits.find(PRODUCER_BYTE_RATE, client);
-    return found === undefined ? 0 : this.#record(this.#produced, found, bytes, nowMs);
+    return found === undefined ? 0 : this.#record(this.#produced, client, found, bytes, nowMs);
   }
 
   /** The most bytes of one fetch that do not exceed the quota by themselves; Infinity without a quota. */
@@ -74,15 +74,16 @@ export class ClientQuotas {
   fetched(client: QuotaClient, bytes: number, nowMs: number): number {
     const found = this.#limits.find(CONSUMER_BYTE_RATE, client);
     if (found === undefined) return 0;
-    const quiet = this.#rate(this.#fetched, found.sharedBy, nowMs).rate(nowMs) === 0;
-    const excessMs = this.#record(this.#fetched, found, bytes, nowMs);
+    const quiet = this.#rate(this.#fetched, found.sharedBy, client.principal, nowMs).rate(nowMs) === 0;
+    const excessMs = this.#record(this.#fetched, client, found, bytes, nowMs);
     return quiet ? 0 : excessMs;
   }
 
   /** The answer that was counted has not been sent. */
   notFetched(client: QuotaClient, bytes: number, nowMs: number): void {
     const found = this.#limits.find(CONSUMER_BYTE_RATE, client);
-    if (found !== undefined) this.#rate(this.#fetched, found.sharedBy, nowMs).record(-bytes, nowMs);
+    if (found !== undefined)
+      this.#rate(this.#fetched, found.sharedBy, client.principal, nowMs).record(-bytes, nowMs);
   }
 
   /** Counts time that the broker worked for the client; how long it has to be held back, in ms, at most one window. */
@@ -91,7 +92,7 @@ export class ClientQuotas {
     if (found === undefined) return 0;
     return Math.min(
       this.#windows.sizeMs,
-      this.#record(this.#requestTime, found, percentOfSecond(workMs), nowMs),
+      this.#record(this.#requestTime, client, found, percentOfSecond(workMs), nowMs),
     );
   }
 
@@ -99,28 +100,42 @@ export class ClientQuotas {
   workedUnthrottled(client: QuotaClient, workMs: number, nowMs: number): void {
     const found = this.#limits.find(REQUEST_PERCENTAGE, client);
     if (found === undefined) return;
-    this.#rate(this.#requestTime, found.sharedBy, nowMs).record(percentOfSecond(workMs), nowMs);
+    this.#rate(this.#requestTime, found.sharedBy, client.principal, nowMs).record(
+      percentOfSecond(workMs),
+      nowMs,
+    );
   }
 
   /** A connection from the address: 0: it may be served; else it is not counted and has to be closed after so many ms, at most one window. */
   connected(address: string, nowMs: number): number {
     const limit = this.#limits.connectionRate(address);
     if (limit === undefined) return 0;
-    const rate = this.#rate(this.#connections, plainAddress(address), nowMs);
+    const rate = this.#rate(this.#connections, plainAddress(address), '', nowMs);
     rate.record(1, nowMs);
     const excessMs = rate.excessMs(limit, nowMs);
     if (excessMs > 0) rate.record(-1, nowMs);
     return Math.min(this.#windows.sizeMs, excessMs);
   }
 
-  #record(rates: Rates, { limit, sharedBy }: FoundLimit, value: number, nowMs: number): number {
-    const rate = this.#rate(rates, sharedBy, nowMs);
+  #record(
+    rates: Rates,
+    client: QuotaClient,
+    { limit, sharedBy }: FoundLimit,
+    value: number,
+    nowMs: number,
+  ): number {
+    const rate = this.#rate(rates, sharedBy, client.principal, nowMs);
     rate.record(value, nowMs);
     return rate.excessMs(limit, nowMs);
   }
 
-  #rate(rates: Rates, sharedBy: string, nowMs: number): SampledRate {
-    return rates.get(sharedBy, nowMs, () => new SampledRate(this.#windows.number, this.#windows.sizeMs));
+  #rate(rates: Rates, sharedBy: string, principal: string, nowMs: number): SampledRate {
+    return rates.get(
+      sharedBy,
+      nowMs,
+      () => new SampledRate(this.#windows.number, this.#windows.sizeMs),
+      principal,
+    );
   }
 
   #refresh(quotas: MetadataImage['clientQuotas']): void {

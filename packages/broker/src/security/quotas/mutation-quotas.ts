@@ -46,7 +46,12 @@ export class MutationQuotas {
     if (found === undefined) return undefined;
     const burst = (found.limit * this.#windows.number * this.#windows.sizeMs) / 1000;
     const nowMs = this.#clock.monotonic();
-    const bucket = this.#buckets.get(found.sharedBy, nowMs, () => new TokenBucket(burst, nowMs));
+    const bucket = this.#buckets.get(
+      found.sharedBy,
+      nowMs,
+      () => new TokenBucket(burst, nowMs),
+      client.principal,
+    );
     return new MutationQuota(bucket, { rate: found.limit, burst, strict }, this.#clock);
   }
 }

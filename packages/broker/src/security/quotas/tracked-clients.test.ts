@@ -44,6 +44,16 @@ describe('what is remembered about clients', () => {
     assert.equal(tracked.size, 3);
   });
 
+  it('keeps the rates of other principals when one cycles through client ids', () => {
+    const tracked = new TrackedClients<string>(1e5);
+    tracked.get('bob', 0, () => 'measured', 'bob');
+    for (let client = 0; client < 1000; client++) tracked.get(`eve-${client}`, 0, () => '', 'eve');
+    assert.equal(
+      tracked.get('bob', 0, () => 'reset', 'bob'),
+      'measured',
+    );
+  });
+
   it('is bounded in bytes: names of 32 KB leave room for few', () => {
     const tracked = new TrackedClients<number>(1e6);
     for (let client = 0; client < 1000; client++) tracked.get(`${client}`.padEnd(32_000), 0, () => 1);

@@ -1,12 +1,16 @@
-// What is remembered about clients that are limited, one entry for each who has been seen lately. Clients choose their ids themselves, so
-// the memory is bounded: entries that were not used for an hour go, and when there are too many the one that was not used for longest.
+// Per-client quota state (rates, token buckets) for the clients seen recently. Clients choose their own ids, so
+// the memory is bounded and entries expire after an hour without use.
 //
-// Must stay true: the map is in the order of last use, so that what has to go is found at its front.
+// Evicting an entry resets its rate. A principal that cycles through client ids therefore evicts its own
+// entries, not those of other principals.
+//
+// Invariants: `#entries` is ordered by last use and has the same keys as `#pool`.
+import { FairPool } from '../../fairness/fair-pool.ts';
 
-/** A rate with all its windows, as measured; its name comes on top. */
+/** Measured size of a rate with all its windows, without its key. */
 const ENTRY_BYTES = 700;
 const CHARACTER_BYTES = 2;
-/** As in Kafka, in ms. */
+/** As in Kafka. */
 export const TRACKED_CLIENT_IDLE_MS = 3_600_000;
 
 interface Entry<Value> {
@@ -17,7 +21,7 @@ interface Entry<Value> {
 export class TrackedClients<Value> {
   readonly #entries = new Map<string, Entry<Value>>();
   readonly #maxBytes: number;
-  #bytes = 0;
+  #pool = new FairPool<string>();
 
   constructor(maxBytes: number) {
     this.#maxBytes = maxBytes;
@@ -27,15 +31,20 @@ export class TrackedClients<Value> {
     return this.#entries.size;
   }
 
-  /** The value of the key, made when it is not there. */
-  get(key: string, nowMs: number, make: () => Value): Value {
+  /**
+   * Returns the value of `key`, and creates it if it is missing.
+   * @param principal is charged for the memory of a new entry
+   */
+  get(key: string, nowMs: number, create: () => Value, principal = ''): Value {
     let entry = this.#entries.get(key);
     if (entry === undefined) {
-      this.#bytes += bytesOf(key);
-      this.#makeRoom(nowMs);
-      entry = { value: make(), usedMs: nowMs };
+      const bytes = ENTRY_BYTES + key.length * CHARACTER_BYTES;
+      this.#evict(nowMs, bytes);
+      this.#pool.set(key, [principal], bytes);
+      entry = { value: create(), usedMs: nowMs };
     } else {
       this.#entries.delete(key);
+      this.#pool.touch(key);
       entry.usedMs = nowMs;
     }
     this.#entries.set(key, entry);
@@ -43,19 +52,21 @@ export class TrackedClients<Value> {
   }
 
   clear(): void {
-    this.#bytes = 0;
+    this.#pool = new FairPool();
     this.#entries.clear();
   }
 
-  #makeRoom(nowMs: number): void {
+  #evict(nowMs: number, neededBytes: number): void {
     for (const [key, { usedMs }] of this.#entries) {
-      if (nowMs - usedMs < TRACKED_CLIENT_IDLE_MS && this.#bytes <= this.#maxBytes) return;
-      this.#entries.delete(key);
-      this.#bytes -= bytesOf(key);
+      if (nowMs - usedMs < TRACKED_CLIENT_IDLE_MS) break;
+      this.#delete(key);
     }
+    while (this.size > 0 && this.#pool.weight + neededBytes > this.#maxBytes)
+      this.#delete(this.#pool.cacheVictim as string);
   }
-}
 
-function bytesOf(key: string): number {
-  return ENTRY_BYTES + key.length * CHARACTER_BYTES;
+  #delete(key: string): void {
+    this.#entries.delete(key);
+    this.#pool.delete(key);
+  }
 }

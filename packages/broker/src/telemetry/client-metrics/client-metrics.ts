@@ -3,7 +3,8 @@
 //   clientMetrics.read(now)  ->  client A: [producer.connection.creation.total 3, ...]    client B: [...]
 //
 // Sums that come as differences are added up, so that a reader sees totals. Must stay true: memory is bounded whatever clients push; the
-// client that has been silent longest makes room first.
+// address that holds the most loses its least recently updated client first.
+import { FairPool } from '../../fairness/fair-pool.ts';
 import type { MetricPoint } from './otlp-metrics.ts';
 import type { ClientIdentity } from './subscription.ts';
 
@@ -63,6 +64,7 @@ export class RecentClientMetrics implements ClientMetrics {
   readonly #limits: Required<ClientMetricsLimits>;
   /** By client instance id; who pushed longest ago comes first. */
   readonly #clients = new Map<string, Kept>();
+  readonly #pool = new FairPool<string>();
   #values = 0;
   #bytes = 0;
   #dropped = 0;
@@ -103,6 +105,7 @@ export class RecentClientMetrics implements ClientMetrics {
     this.#clients.delete(id);
     this.#clients.set(id, kept);
     for (const point of points) this.#keep(kept, point);
+    this.#pool.set(id, [client.client_source_address], kept.bytes);
     this.#makeRoom(nowMs, kept);
   }
 
@@ -132,16 +135,24 @@ export class RecentClientMetrics implements ClientMetrics {
     });
   }
 
-  /** Those who have been silent longest go, while there are too many or they are out of date. */
+  /** Removes stale clients, then evicts clients until all limits hold. */
   #makeRoom(nowMs: number, newest: Kept): void {
     const { maxClients, maxValues, maxBytes } = this.#limits;
     for (const [id, kept] of this.#clients) {
-      const crowded = this.#clients.size > maxClients || this.#values > maxValues || this.#bytes > maxBytes;
-      if (kept === newest || (!crowded && kept.expiresAtMs > nowMs)) return;
-      this.#clients.delete(id);
-      this.#values -= kept.values.size;
-      this.#bytes -= kept.bytes;
+      if (kept === newest || kept.expiresAtMs > nowMs) break;
+      this.#remove(id);
     }
+    const isFull = () =>
+      this.#clients.size > maxClients || this.#values > maxValues || this.#bytes > maxBytes;
+    while (this.#clients.size > 1 && isFull()) this.#remove(this.#pool.cacheVictim as string);
+  }
+
+  #remove(id: string): void {
+    const kept = this.#clients.get(id) as Kept;
+    this.#clients.delete(id);
+    this.#pool.delete(id);
+    this.#values -= kept.values.size;
+    this.#bytes -= kept.bytes;
   }
 
   #grow(kept: Kept, bytes: number): void {

@@ -4,12 +4,13 @@
 //   GetTelemetrySubscriptions -> ask:   ClientInstance (may it?) + clientTask (what?)
 //   PushTelemetry             -> push:  ClientInstance (may it?) -> decompress -> decodeMetrics -> RecentClientMetrics
 //
-// Must stay true: instances are bounded in number, those asked for longest ago go first; what a client pushes can make nothing but its own
+// Must stay true: instances are bounded in number, the address with the most loses its oldest first; what a client pushes can make nothing but its own
 // request fail.
 import { CODEC_NAMES, codecName, CompressionError } from '@moldau/protocol/compression/codec.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock } from '@moldau/runtime';
 import type { Decompression } from '../../fairness/decompression.ts';
+import { FairPool } from '../../fairness/fair-pool.ts';
 import type { Logger } from '../logger.ts';
 import { ClientInstance } from './client-instance.ts';
 import { RecentClientMetrics } from './client-metrics.ts';
@@ -64,8 +65,9 @@ interface Known {
 export class ClientTelemetry {
   readonly #options: ClientTelemetryOptions;
   readonly #maxInstances: number;
-  /** By client instance id, least recently used first. */
+  /** By client instance id. */
   readonly #known = new Map<string, Known>();
+  readonly #pool = new FairPool<string>();
   /** By connection, the client instance that it was used for last. */
   readonly #spokeFor = new WeakMap<object, string>();
   /** What has been pushed. */
@@ -115,7 +117,12 @@ export class ClientTelemetry {
     const followed = this.#spokeFor.has(connection);
     this.#spokeFor.set(connection, client.client_instance_id ?? '');
     if (followed) return;
-    onClosed(() => this.#known.delete(this.#spokeFor.get(connection) ?? ''));
+    onClosed(() => this.#forget(this.#spokeFor.get(connection) ?? ''));
+  }
+
+  #forget(id: string): void {
+    this.#known.delete(id);
+    this.#pool.delete(id);
   }
 
   async #decode(
@@ -146,10 +153,9 @@ export class ClientTelemetry {
             instance: new ClientInstance(clientTask(client, subscriptions, this.#options.defaultIntervalMs)),
             subscriptions,
           };
-    this.#known.delete(id);
     this.#known.set(id, known);
-    const [oldest] = this.#known.keys();
-    if (this.#known.size > this.#maxInstances && oldest !== undefined) this.#known.delete(oldest);
+    this.#pool.set(id, [client.client_source_address]);
+    if (this.#known.size > this.#maxInstances) this.#forget(this.#pool.cacheVictim as string);
     return known.instance;
   }
 }

@@ -1,0 +1,131 @@
+// Tracks which clients hold the entries of a shared, bounded pool, and picks the entry to evict when it is full.
+//
+// A holder is a path such as [principal, host, connection]. Usage is compared level by level, so opening more
+// connections or using more hosts does not increase a principal's share. The caller owns the entries and the
+// limit; this class only does the accounting.
+//
+// Invariants: a node's weight is the sum of its entries' weights; nodes without entries are removed.
+
+/** Identifies the holder of an entry, most general part first. All paths of one pool have the same length. */
+export type HolderPath = readonly unknown[];
+
+/** The usual holder of per-connection state. */
+export interface PoolClient {
+  readonly principal: string;
+  readonly clientHost: string;
+  /** The same object for all requests of a connection. */
+  readonly connection: object;
+}
+
+export const holderOf = ({ principal, clientHost, connection }: PoolClient): HolderPath => [
+  principal,
+  clientHost,
+  connection,
+];
+
+/** A holder dominates a cache when it has more than this fraction of it. */
+const DOMINANT_SHARE = 1 / 16;
+
+class Holder<Item> {
+  weight = 0;
+  readonly children = new Map<unknown, Holder<Item>>();
+  /** Only in leaves. Least recently used first. */
+  readonly items = new Set<Item>();
+
+  get largestChild(): Holder<Item> | undefined {
+    let largest: Holder<Item> | undefined;
+    for (const child of this.children.values()) if (child.weight > (largest?.weight ?? -1)) largest = child;
+    return largest;
+  }
+
+  /** The least recently used item of the largest leaf. */
+  get victim(): Item | undefined {
+    return this.largestChild?.victim ?? this.items.values().next().value;
+  }
+}
+
+interface Entry<Item> {
+  readonly path: HolderPath;
+  readonly weight: number;
+  readonly leaf: Holder<Item>;
+}
+
+export class FairPool<Item> {
+  readonly #root = new Holder<Item>();
+  /** Least recently used first. */
+  readonly #entries = new Map<Item, Entry<Item>>();
+
+  /** Total weight of all entries. */
+  get weight(): number {
+    return this.#root.weight;
+  }
+
+  /** Adds the item, or updates its holder and weight. It becomes the most recently used one. */
+  set(item: Item, path: HolderPath, weight = 1): void {
+    this.delete(item);
+    let node = this.#root;
+    node.weight += weight;
+    for (const key of path) {
+      let child = node.children.get(key);
+      if (child === undefined) node.children.set(key, (child = new Holder()));
+      child.weight += weight;
+      node = child;
+    }
+    node.items.add(item);
+    this.#entries.set(item, { path, weight, leaf: node });
+  }
+
+  /** Marks the item as the most recently used one. */
+  touch(item: Item): void {
+    const entry = this.#entries.get(item);
+    if (entry === undefined) return;
+    this.#entries.delete(item);
+    this.#entries.set(item, entry);
+    entry.leaf.items.delete(item);
+    entry.leaf.items.add(item);
+  }
+
+  delete(item: Item): void {
+    const entry = this.#entries.get(item);
+    if (entry === undefined) return;
+    this.#entries.delete(item);
+    entry.leaf.items.delete(item);
+    const remove = (node: Holder<Item>, depth: number): void => {
+      node.weight -= entry.weight;
+      if (depth === entry.path.length) return;
+      const child = node.children.get(entry.path[depth]) as Holder<Item>;
+      remove(child, depth + 1);
+      if (child.items.size === 0 && child.children.size === 0) node.children.delete(entry.path[depth]);
+    };
+    remove(this.#root, 0);
+  }
+
+  /**
+   * For pools that can reject a request: the item to evict for `path`, or undefined if that holder already has
+   * its fair share.
+   *
+   * @param exceeds compares two weights. The default leaves a margin, so two holders never evict each other in
+   *   turn.
+   */
+  victimFor(path: HolderPath, exceeds = (other: number, own: number) => other > own + 1): Item | undefined {
+    let node: Holder<Item> | undefined = this.#root;
+    for (const key of path) {
+      if (node === undefined) break;
+      const largest = node.largestChild;
+      node = node.children.get(key);
+      if (largest !== undefined && exceeds(largest.weight, node?.weight ?? 0)) return largest.victim;
+    }
+    return undefined;
+  }
+
+  /**
+   * For caches that must admit every new entry: the least recently used item of the dominant holder, or of the
+   * whole pool if no holder dominates. Undefined if the pool is empty.
+   */
+  get cacheVictim(): Item | undefined {
+    const largest = this.#root.largestChild;
+    return largest !== undefined && largest.weight > this.weight * DOMINANT_SHARE
+      ? largest.victim
+      : this.#entries.keys().next().value;
+  }
+}
