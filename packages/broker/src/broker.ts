@@ -126,10 +126,19 @@ export class Broker {
     });
     this.#unsubscribe = metadata.subscribe((now, before) => {
       if (now.brokers !== before.brokers) this.#peers.brokersChanged();
+      if (
+        now.scramCredentials !== before.scramCredentials ||
+        now.delegationTokens !== before.delegationTokens
+      )
+        this.#server.checkCredentials();
     });
     const partitionVerifier = partitionVerifierOfBroker({ ...options, peers: this.#peers });
+    const access = new Access(settings, () => metadata.image.acls);
+    const audit = new Audit(logger, clock);
     this.shares = sharesOfBroker({
       ...options,
+      access,
+      audit,
       peers: this.#peers,
       ensureTopic: (name) => ensureInternalTopic(this.services, name),
       createDeadLetterTopic: (name) => createDeadLetterTopic(this.services, name),
@@ -185,8 +194,8 @@ export class Broker {
         waits: settings.maxWaitingFetches,
         maxPartitions: plan.fetches / 2 / WAITING_PARTITION_BYTES,
       }),
-      access: new Access(settings, () => metadata.image.acls),
-      audit: new Audit(logger, clock),
+      access,
+      audit,
       quotas: new ClientQuotas(
         () => metadata.image,
         { number: settings.quotaWindowNum, sizeMs: settings.quotaWindowSizeSeconds * 1000 },

@@ -6,16 +6,21 @@ import type { Clock } from '@moldau/runtime';
 import type { Decompression } from './fairness/decompression.ts';
 import type { MetadataStore } from './metadata/metadata-store.ts';
 import { PeerError, type Peers } from './peers/peers.ts';
+import type { Access } from './security/acls/access.ts';
+import { grantorsOf, missingDeadLetterPermission } from './security/acls/dead-letter-access.ts';
 import type { BrokerSettings } from './settings/broker-settings.ts';
 import type { ShareGroupConfig } from './settings/share-group-config.ts';
 import { topicConfigOf } from './settings/topic-config.ts';
 import { DeadLetters, type DeadLettersOptions, type DeadLetterTopic } from './share/dead-letters.ts';
+import type { Audit } from './telemetry/audit.ts';
 
 export interface DeadLettersOfBrokerOptions extends Pick<DeadLettersOptions, 'onLost'> {
   readonly clock: Clock;
   readonly decompression: Decompression;
   readonly metadata: MetadataStore;
   readonly peers: Peers;
+  readonly access: Access;
+  readonly audit: Audit;
   /** As they are now. */
   settings(): BrokerSettings;
   configOf(groupId: string): ShareGroupConfig;
@@ -29,7 +34,7 @@ const TIMEOUT_MS = 10_000;
 export function deadLettersOfBroker(options: DeadLettersOfBrokerOptions): DeadLetters {
   return new DeadLetters({
     ...options,
-    topicOf: (groupId) => topicOf(options, groupId),
+    topicOf: (groupId, sourceTopic) => topicOf(options, groupId, sourceTopic),
     produce: (topic, partition, records) => produce(options, topic, partition, records),
   });
 }
@@ -37,15 +42,24 @@ export function deadLettersOfBroker(options: DeadLettersOfBrokerOptions): DeadLe
 async function topicOf(
   options: DeadLettersOfBrokerOptions,
   groupId: string,
+  sourceTopic: string,
 ): Promise<DeadLetterTopic | string | undefined> {
-  const { metadata } = options;
+  const { metadata, access, audit } = options;
   const settings = options.settings();
   const { deadLetterTopic: name, copiesToDeadLetters: copies } = options.configOf(groupId);
   if (name === '') return undefined;
   const { deadLetterPrefix, createsDeadLetterTopics } = settings.share;
   if (name.startsWith('__') || !name.startsWith(deadLetterPrefix))
     return `the name of ${name} does not begin with errors.deadletterqueue.topic.name.prefix (${deadLetterPrefix})`;
-  if (!metadata.image.topics.has(name) && createsDeadLetterTopics) await options.createTopic(name);
+  const createsTopic = createsDeadLetterTopics && !metadata.image.topics.has(name);
+  const write = { topic: name, createsTopic, copiedTopic: copies ? sourceTopic : undefined };
+  for (const grantor of grantorsOf(access, metadata.image, groupId)) {
+    const missing = missingDeadLetterPermission(access, grantor, write);
+    if (missing === undefined) continue;
+    audit.refused(grantor, missing.operation, `topic ${missing.topic}`);
+    return `User:${grantor.principal} has no ${missing.operation.toUpperCase()} permission on topic ${missing.topic}. Grant it, or set the group's errors.deadletterqueue.topic.name again as a principal that has it`;
+  }
+  if (createsTopic) await options.createTopic(name);
   const topic = metadata.image.topics.get(name);
   if (topic === undefined) return `there is no topic ${name}`;
   return topicConfigOf(metadata.image, settings, name).takesDeadLetters

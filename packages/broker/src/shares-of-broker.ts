@@ -19,6 +19,7 @@ import { TARGET_BYTES } from './handlers/fetch/fetch-targets.ts';
 import type { MetadataStore } from './metadata/metadata-store.ts';
 import { LATEST_TIMESTAMP } from './partition/find-offset.ts';
 import { PeerError, type Peers } from './peers/peers.ts';
+import type { Access } from './security/acls/access.ts';
 import type { BrokerSettings } from './settings/broker-settings.ts';
 import { SHARE_STATE_TOPIC } from './settings/internal-topics.ts';
 import { ShareGroupConfigs } from './settings/share-group-config.ts';
@@ -27,6 +28,7 @@ import { SharePartitions } from './share/share-partitions.ts';
 import { ShareSessions, type ShareSession } from './share/share-sessions.ts';
 import { PeerStateStore } from './share/share-state-store.ts';
 import type { Shares } from './share/shares.ts';
+import type { Audit } from './telemetry/audit.ts';
 import type { Logger } from './telemetry/logger.ts';
 
 const LIST_OFFSETS = { request: listOffsetsRequest, response: listOffsetsResponse };
@@ -39,6 +41,8 @@ export interface SharesOptions {
   readonly metadata: MetadataStore;
   readonly plan: MemoryPlan;
   readonly peers: Peers;
+  readonly access: Access;
+  readonly audit: Audit;
   readonly turns: Turns;
   readonly decompression: Decompression;
   readonly logger: Logger;

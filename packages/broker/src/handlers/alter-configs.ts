@@ -8,7 +8,7 @@ import {
   type AlterConfigsResponse,
 } from '@moldau/protocol/generated/alter-configs.ts';
 import { alterConfigs as decide } from '../settings/alter-configs.ts';
-import { alterConfigs as guard } from './access/config-guards.ts';
+import { alterConfigs as guard, deadLetterAuthorizer } from './access/config-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
@@ -22,11 +22,12 @@ export const alterConfigs = defineApi<AlterConfigsRequest, AlterConfigsResponse>
     inner: 'configs',
     refusesRepeated: true,
   },
-  async handle(services, _context, request) {
+  async handle(services, context, request) {
     const { settings, brokerId } = services;
+    const authorizeDeadLetters = deadLetterAuthorizer(services, context);
     const { resources, validateOnly } = request;
     const { answer, failure } = await propose(services, (image) =>
-      decide(image, resources, { settings, brokerId, mode: 'replace', validateOnly }),
+      decide(image, resources, { settings, brokerId, mode: 'replace', validateOnly, authorizeDeadLetters }),
     );
     const outcomes =
       answer ??

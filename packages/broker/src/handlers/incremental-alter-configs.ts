@@ -13,7 +13,7 @@ import { alterConfigs as decide } from '../settings/alter-configs.ts';
 import { alterBrokerLogger } from '../settings/broker-logger-config.ts';
 import { ConfigResourceType } from '../settings/config-resource.ts';
 import { refusal, SUCCESS, type Outcome } from '../settings/outcome.ts';
-import { incrementalAlterConfigs as guard } from './access/config-guards.ts';
+import { incrementalAlterConfigs as guard, deadLetterAuthorizer } from './access/config-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi, type Services } from './services.ts';
 
@@ -30,12 +30,13 @@ export const incrementalAlterConfigs = defineApi<
     inner: 'configs',
     refusesRepeated: true,
   },
-  async handle(services, _context, request) {
+  async handle(services, context, request) {
     const { settings, brokerId } = services;
+    const authorizeDeadLetters = deadLetterAuthorizer(services, context);
     const { resources, validateOnly } = request;
     const stored = resources.filter(({ resourceType }) => resourceType !== ConfigResourceType.BROKER_LOGGER);
     const { answer, failure } = await propose(services, (image) =>
-      decide(image, stored, { settings, brokerId, mode: 'incremental', validateOnly }),
+      decide(image, stored, { settings, brokerId, mode: 'incremental', validateOnly, authorizeDeadLetters }),
     );
     const outcomes = resources.map((resource) => {
       const { resourceType, resourceName } = resource;

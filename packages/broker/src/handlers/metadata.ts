@@ -103,8 +103,10 @@ async function describeOne(
   }
   const topic = services.metadata.image.topics.get(asked.name);
   if (topic !== undefined) return describe(services, topic, request);
+  // The guard skips this check for a topic that exists, and the topic may have been deleted since.
+  const isAuthorized = services.access.mayCreateTopic(context, asked.name);
   const quota = services.mutationQuotas.for(context, true);
-  const error = await autoCreateTopic(services, asked.name, mayCreate, quota);
+  const error = await autoCreateTopic(services, asked.name, mayCreate && isAuthorized, quota);
   const created = services.metadata.image.topics.get(asked.name);
   return created === undefined
     ? newMetadataResponseTopic({ errorCode: error, name: asked.name })

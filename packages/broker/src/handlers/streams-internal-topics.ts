@@ -2,7 +2,6 @@
 // member's name: with its rights, and on its quota.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { InternalTopic } from '../coordinator/group/streams/configured-topology.ts';
-import { AclOperation, CLUSTER_NAME, ResourceType } from '../image/acl-binding.ts';
 import { askedPartitions, createTopics, type TopicToCreate } from '../metadata/create-topics.ts';
 import { tooManyPartitions } from '../metadata/partition-limits.ts';
 import { propose } from './propose.ts';
@@ -17,11 +16,7 @@ export async function makeStreamsTopics(
   missing: readonly InternalTopic[],
 ): Promise<string | undefined> {
   const { access, settings, random } = services;
-  const mayCreate = (type: number, name: string): boolean =>
-    access.may(context, AclOperation.CREATE, type, name);
-  const forbidden = mayCreate(ResourceType.CLUSTER, CLUSTER_NAME)
-    ? []
-    : missing.filter(({ name }) => !mayCreate(ResourceType.TOPIC, name)).map(({ name }) => name);
+  const forbidden = missing.map(({ name }) => name).filter((name) => !access.mayCreateTopic(context, name));
   if (forbidden.length > 0) return `Unauthorized to CREATE on topics ${forbidden.join(', ')}.`;
   const topics = missing.map(({ name, partitions, replicationFactor, topicConfigs }): TopicToCreate => ({
     name,

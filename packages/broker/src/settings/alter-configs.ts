@@ -19,7 +19,7 @@ import type { BrokerSettings } from './broker-settings.ts';
 import { clientMetricsProblem } from './client-metrics-config.ts';
 import { configResourceOf } from './config-resource.ts';
 import { ConfigRoom } from './config-room.ts';
-import { groupConfigProblems } from './group-config.ts';
+import { DEAD_LETTER_GRANTOR, groupConfigProblems } from './group-config.ts';
 import { refusal, SUCCESS, type Outcome } from './outcome.ts';
 import { brokerLayers } from './resolve-config.ts';
 import { topicConfigProblems } from './validate-topic-configs.ts';
@@ -34,6 +34,11 @@ export interface AlterContext {
   /** `incremental`: what is not named stays. `replace`: it is removed. */
   readonly mode: 'incremental' | 'replace';
   readonly validateOnly: boolean;
+  /**
+   * Authorizes a change of a group's dead-letter configs. Returns the error, or the value to store as
+   * `DEAD_LETTER_GRANTOR`. Undefined when there is no authorizer.
+   */
+  readonly authorizeDeadLetters?: ((image: MetadataImage, topic: string) => Outcome | string) | undefined;
 }
 
 export interface AlteredOutcome extends Outcome {
@@ -93,14 +98,37 @@ function alterResource(
   if (malformed !== undefined) {
     return refusal(ErrorCode.INVALID_REQUEST, malformed);
   }
-  const current: ConfigOverrides = overridesOf(image, resource).get(altered.resourceName) ?? new Map();
+  const stored: ConfigOverrides = overridesOf(image, resource).get(altered.resourceName) ?? new Map();
+  const current = new Map(stored);
+  if (resource === 'group') current.delete(DEAD_LETTER_GRANTOR);
   const next = context.mode === 'replace' ? replaced(altered) : operated(resource, altered, current);
   if ('errorCode' in next) {
     return next;
   }
   const invalid =
     room.take(resource, current, next) ?? validate(image, resource, altered.resourceName, next, context);
-  return invalid ?? { resource, configs: difference(current, next) };
+  if (invalid !== undefined) return invalid;
+  const grantor = resource === 'group' ? deadLetterGrantor(image, altered, stored, next, context) : undefined;
+  if (typeof grantor === 'object') return grantor;
+  if (grantor !== undefined) next.set(DEAD_LETTER_GRANTOR, grantor);
+  return { resource, configs: difference(stored, next) };
+}
+
+/** The grantor after the change (undefined: none), or the authorization error. */
+function deadLetterGrantor(
+  image: MetadataImage,
+  { configs }: AlteredResource,
+  stored: ConfigOverrides,
+  next: ConfigOverrides,
+  { authorizeDeadLetters }: AlterContext,
+): Outcome | string | undefined {
+  const topic = next.get('errors.deadletterqueue.topic.name')?.trim() ?? '';
+  if (topic === '') return undefined;
+  // Setting a config to its current value counts, so that an administrator can take over as the grantor.
+  const names = [...configs.map(({ name }) => name), ...Object.keys(difference(stored, next))];
+  return names.some((name) => name.startsWith('errors.deadletterqueue.'))
+    ? authorizeDeadLetters?.(image, topic)
+    : stored.get(DEAD_LETTER_GRANTOR);
 }
 
 /** What no setting has to be looked at for. */

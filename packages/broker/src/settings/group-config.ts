@@ -8,6 +8,12 @@ import { parseSetting } from './setting-value.ts';
 import type { SettingDefinition } from './setting.ts';
 import type { Synonym } from './topic-synonyms.ts';
 
+/**
+ * Stored with a group's configs, but not a config: clients can neither set nor describe it. It names the
+ * client that last changed the dead-letter configs (security/acls/dead-letter-access.ts).
+ */
+export const DEAD_LETTER_GRANTOR = 'moldau.deadletterqueue.grantor';
+
 /** The broker's setting that a group's falls back to: `group.` before the name, where there is one. */
 export function groupSynonym(name: string): string | undefined {
   return BROKER_SETTINGS.has(`group.${name}`) ? `group.${name}` : undefined;

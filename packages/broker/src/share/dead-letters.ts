@@ -34,7 +34,7 @@ export interface DeadLettersOptions {
   readonly clock: Clock;
   readonly decompression: Decompression;
   /** Where the group wants them; undefined: nowhere. A text says why its topic takes none. */
-  topicOf(groupId: string): Promise<DeadLetterTopic | string | undefined>;
+  topicOf(groupId: string, sourceTopic: string): Promise<DeadLetterTopic | string | undefined>;
   produce(topic: string, partition: number, records: Uint8Array): Promise<ErrorCode>;
   readonly onLost: (id: SharePartitionId, givenUp: readonly GivenUp[], reason: string) => void;
 }
@@ -59,7 +59,7 @@ export class DeadLetters {
 
   /** Resolves when they are written, or cannot be. */
   async write(id: SharePartitionId, source: Partition, givenUp: readonly GivenUp[]): Promise<void> {
-    const topic = await this.#options.topicOf(id.groupId);
+    const topic = await this.#options.topicOf(id.groupId, source.id.topic);
     if (topic === undefined) return;
     const problem = typeof topic === 'string' ? topic : await this.#writeTo(topic, id, source, givenUp);
     if (problem !== undefined) this.#options.onLost(id, givenUp, problem);

@@ -16,7 +16,11 @@ import {
   type IncrementalAlterConfigsResponse,
 } from '@moldau/protocol/generated/incremental-alter-configs.ts';
 import { AclOperation } from '../../image/acl-binding.ts';
+import { encodeGrantor, missingDeadLetterPermission } from '../../security/acls/dead-letter-access.ts';
+import type { AlterContext } from '../../settings/alter-configs.ts';
 import { ConfigResourceType } from '../../settings/config-resource.ts';
+import { refusal } from '../../settings/outcome.ts';
+import type { RequestContext, Services } from '../services.ts';
 import { split, type Asking, type Guard } from './guard.ts';
 import { CLUSTER_REFUSED, GROUP_REFUSED, TOPIC_REFUSED } from './refusal-text.ts';
 
@@ -85,3 +89,21 @@ export const incrementalAlterConfigs: Guard<
       void responses.push(...refused.map((resource) => newIncrementalResult(refusalOf(resource)))),
   };
 };
+
+/** Checks the dead-letter topic that results from a config change. A guard cannot: it sees only the request. */
+export function deadLetterAuthorizer(
+  { access, audit, settings }: Services,
+  context: RequestContext,
+): AlterContext['authorizeDeadLetters'] {
+  if (!access.enabled) return undefined;
+  return (image, topic) => {
+    const createsTopic = settings.share.createsDeadLetterTopics && !image.topics.has(topic);
+    const missing = missingDeadLetterPermission(access, context, { topic, createsTopic });
+    if (missing === undefined) return encodeGrantor(context);
+    audit.refused(context, missing.operation, `topic ${topic}`);
+    return refusal(
+      ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+      `Cannot configure dead-letter topic '${topic}': User:${context.principal} needs ${missing.operation.toUpperCase()} permission on it.`,
+    );
+  };
+}

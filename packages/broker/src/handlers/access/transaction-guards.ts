@@ -49,7 +49,7 @@ import {
 } from '@moldau/protocol/generated/write-txn-markers.ts';
 import { AclOperation } from '../../image/acl-binding.ts';
 import { split, type Asking, type Guard } from './guard.ts';
-import { GROUP_REFUSED, TRANSACTIONAL_ID_REFUSED } from './refusal-text.ts';
+import { CLUSTER_REFUSED, GROUP_REFUSED, TRANSACTIONAL_ID_REFUSED } from './refusal-text.ts';
 
 /** From this version on AddPartitionsToTxn is a request of brokers. */
 const BROKERS_VERSION = 4;
@@ -57,20 +57,23 @@ const BROKERS_VERSION = 4;
 const BATCHED_VERSION = 4;
 const GROUP = 0;
 const TRANSACTION = 1;
+const SHARE = 2;
+/** By key type. */
+const COORDINATOR_DENIED = [
+  { errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED, errorMessage: GROUP_REFUSED },
+  { errorCode: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, errorMessage: TRANSACTIONAL_ID_REFUSED },
+  { errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED, errorMessage: CLUSTER_REFUSED },
+] as const;
 
 export const findCoordinator: Guard<FindCoordinatorRequest, FindCoordinatorResponse> = (asking, request) => {
   const { keyType } = request;
   const may = (key: string): boolean => {
     if (keyType === GROUP) return asking.group(AclOperation.DESCRIBE, key);
-    return keyType !== TRANSACTION || asking.transactionalId(AclOperation.DESCRIBE, key);
+    if (keyType === TRANSACTION) return asking.transactionalId(AclOperation.DESCRIBE, key);
+    // Only brokers use the share coordinator, and looking it up creates __share_group_state.
+    return keyType !== SHARE || asking.cluster(AclOperation.CLUSTER_ACTION);
   };
-  const refusal =
-    keyType === GROUP
-      ? { errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED, errorMessage: GROUP_REFUSED }
-      : {
-          errorCode: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-          errorMessage: TRANSACTIONAL_ID_REFUSED,
-        };
+  const refusal = COORDINATOR_DENIED[keyType];
   if (asking.context.apiVersion < BATCHED_VERSION) {
     if (may(request.key)) return { allowed: request };
     return { refused: newFindCoordinatorResponse({ ...refusal, nodeId: -1, host: '', port: -1 }) };

@@ -1,6 +1,6 @@
 // What a client may do, for handlers: one question, answered by the access rules of the newest metadata. Without an authorizer
 // (`authorizer.class.name` is empty, the default) everyone may do everything, as in Kafka.
-import type { AclBinding } from '../../image/acl-binding.ts';
+import { AclOperation, CLUSTER_NAME, ResourceType, type AclBinding } from '../../image/acl-binding.ts';
 import { Authorizer, type Subject } from './authorizer.ts';
 
 export interface AccessSettings {
@@ -41,6 +41,14 @@ export class Access {
   may(client: Client, operation: number, resourceType: number, name: string): boolean {
     if (!this.enabled || client.principal === BROKER_PRINCIPAL) return true;
     return this.#current.mayDo(subjectOf(client), operation, resourceType, name);
+  }
+
+  /** Creating a topic needs CREATE on the cluster or on the topic. */
+  mayCreateTopic(client: Client, name: string): boolean {
+    return (
+      this.may(client, AclOperation.CREATE, ResourceType.CLUSTER, CLUSTER_NAME) ||
+      this.may(client, AclOperation.CREATE, ResourceType.TOPIC, name)
+    );
   }
 
   /** Whether there is any resource of the type on which it may. */

@@ -1,0 +1,74 @@
+// Authorizes the dead-letter writes of share groups (KIP-1191).
+//
+// The broker writes dead letters itself, often with no request in progress. It acts for the grantor: the client
+// that last changed the group's `errors.deadletterqueue.*` configs. This works like a SQL view with definer's
+// rights. Group members need no permission on the dead-letter topic.
+//
+// Invariants: a dead letter is written only if the grantor could produce it at that moment. That takes WRITE on
+// the dead-letter topic, CREATE if the broker creates it, and READ on the source topic if records are copied.
+import { AclOperation, PatternType, PermissionType, ResourceType } from '../../image/acl-binding.ts';
+import type { MetadataImage } from '../../image/image.ts';
+import { DEAD_LETTER_GRANTOR } from '../../settings/group-config.ts';
+import type { Access, Client } from './access.ts';
+import { matchesFilter } from './acl-filter.ts';
+
+export interface DeadLetterWrite {
+  /** The dead-letter topic. */
+  readonly topic: string;
+  readonly createsTopic: boolean;
+  /** The source topic, if its records are copied. */
+  readonly copiedTopic?: string | undefined;
+}
+
+export interface MissingPermission {
+  readonly operation: 'write' | 'create' | 'read';
+  readonly topic: string;
+}
+
+/** The first permission that `client` lacks for the write, or undefined if it has them all. */
+export function missingDeadLetterPermission(
+  access: Access,
+  client: Client,
+  { topic, createsTopic, copiedTopic }: DeadLetterWrite,
+): MissingPermission | undefined {
+  if (!access.may(client, AclOperation.WRITE, ResourceType.TOPIC, topic))
+    return { operation: 'write', topic };
+  if (createsTopic && !access.mayCreateTopic(client, topic)) return { operation: 'create', topic };
+  if (copiedTopic !== undefined && !access.may(client, AclOperation.READ, ResourceType.TOPIC, copiedTopic))
+    return { operation: 'read', topic: copiedTopic };
+  return undefined;
+}
+
+/** The value to store as `DEAD_LETTER_GRANTOR`. It includes the host because ACLs can depend on it. */
+export const encodeGrantor = ({ principal, clientHost }: Client): string => `${clientHost} ${principal}`;
+
+/**
+ * The clients that must all be authorized for the group's dead-letter writes.
+ *
+ * No grantor is stored for configs set by an earlier release or without an authorizer. Every principal that
+ * may alter the group's configs could have set those, so all of them are returned.
+ */
+export function grantorsOf(access: Access, image: MetadataImage, groupId: string): readonly Client[] {
+  if (!access.enabled) return [];
+  const stored = image.groupConfigs.get(groupId)?.get(DEAD_LETTER_GRANTOR);
+  if (stored !== undefined) {
+    const space = stored.indexOf(' ');
+    return [{ clientHost: stored.slice(0, space), principal: stored.slice(space + 1) }];
+  }
+  const filter = {
+    resourceType: ResourceType.GROUP,
+    resourceName: groupId,
+    patternType: PatternType.MATCH,
+    principal: null,
+    host: null,
+    operation: AclOperation.ANY,
+    permissionType: PermissionType.ALLOW,
+  };
+  const named = [...image.acls.values()]
+    .filter((acl) => matchesFilter(filter, acl))
+    .map(({ principal, host }) => ({ principal: principal.replace(/^User:/, ''), clientHost: host }));
+  // The wildcard stands for the clients that allow.everyone.if.no.acl.found admits.
+  return [...named, { principal: '*', clientHost: '*' }].filter((client) =>
+    access.may(client, AclOperation.ALTER_CONFIGS, ResourceType.GROUP, groupId),
+  );
+}
