@@ -112,15 +112,17 @@ test('many clients that ask for a missing topic at once get the same one', () =>
     assert.match([...ids][0]!, /^0 /);
   }));
 
-test('topics by id', () =>
-  simulate({}, async (cluster) => {
-    const client = await cluster.connect();
-    const { topicId } = await createTopic(client, 'topic');
-    const [found] = await topics(client, [{ topicId, name: null }]);
-    assert.deepEqual([found!.errorCode, found!.name], [ErrorCode.NONE, 'topic']);
-    const [unknown] = await topics(client, [{ topicId: new Uint8Array(16).fill(5), name: null }]);
-    assert.deepEqual([unknown!.errorCode, unknown!.name], [ErrorCode.UNKNOWN_TOPIC_ID, null]);
-  }));
+for (const name of [null, '', 'other']) {
+  test(`a topic id takes precedence over the name ${JSON.stringify(name)}`, () =>
+    simulate({}, async (cluster) => {
+      const client = await cluster.connect();
+      const { topicId } = await createTopic(client, 'topic');
+      const [found] = await topics(client, [{ topicId, name }]);
+      assert.deepEqual([found!.errorCode, found!.name], [ErrorCode.NONE, 'topic']);
+      const [unknown] = await topics(client, [{ topicId: new Uint8Array(16).fill(5), name }]);
+      assert.deepEqual([unknown!.errorCode, unknown!.name], [ErrorCode.UNKNOWN_TOPIC_ID, null]);
+    }));
+}
 
 test('partitions are spread over the brokers, with replicas as asked', () =>
   simulate({ brokers: 3 }, async (cluster) => {

@@ -16,15 +16,13 @@ import {
 import { isZeroUuid, uuidFromString, uuidToString } from '@moldau/protocol';
 import { reachedBrokers } from '../image/broker-endpoint.ts';
 import type { MetadataImage, TopicImage } from '../image/image.ts';
-import { metadata as guard } from './access/metadata-guard.ts';
+import { metadata as guard, requestedName, TOPIC_IDS_VERSION } from './access/metadata-guard.ts';
 import { CLUSTER_OPERATIONS, TOPIC_OPERATIONS } from './authorized-operations.ts';
 import { autoCreateTopic } from './auto-create-topic.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
 
 /** From this version on an empty list means no topic; before, all. */
 const NULL_MEANS_ALL_VERSION = 1;
-/** Versions 10 and 11 have topic ids in the request, but no answer to them. */
-const TOPIC_IDS_VERSION = 12;
 
 export const metadata = defineApi<MetadataRequest, MetadataResponse>({
   request: metadataRequest,
@@ -89,10 +87,9 @@ async function describeOne(
   request: MetadataRequest,
   mayCreate: boolean,
 ): Promise<MetadataResponseTopic> {
-  if (asked.name === null) {
-    const name = isZeroUuid(asked.topicId)
-      ? undefined
-      : services.metadata.image.topicNamesById.get(uuidToString(asked.topicId));
+  const askedName = requestedName(asked);
+  if (askedName === null) {
+    const name = services.metadata.image.topicNamesById.get(uuidToString(asked.topicId));
     const topic = name === undefined ? undefined : services.metadata.image.topics.get(name);
     if (topic !== undefined) return describe(services, topic, request);
     return newMetadataResponseTopic({
@@ -101,15 +98,15 @@ async function describeOne(
       topicId: asked.topicId,
     });
   }
-  const topic = services.metadata.image.topics.get(asked.name);
+  const topic = services.metadata.image.topics.get(askedName);
   if (topic !== undefined) return describe(services, topic, request);
   // The guard skips this check for a topic that exists, and the topic may have been deleted since.
-  const isAuthorized = services.access.mayCreateTopic(context, asked.name);
+  const isAuthorized = services.access.mayCreateTopic(context, askedName);
   const quota = services.mutationQuotas.for(context, true);
-  const error = await autoCreateTopic(services, asked.name, mayCreate && isAuthorized, quota);
-  const created = services.metadata.image.topics.get(asked.name);
+  const error = await autoCreateTopic(services, askedName, mayCreate && isAuthorized, quota);
+  const created = services.metadata.image.topics.get(askedName);
   return created === undefined
-    ? newMetadataResponseTopic({ errorCode: error, name: asked.name })
+    ? newMetadataResponseTopic({ errorCode: error, name: askedName })
     : describe(services, created, request);
 }
 

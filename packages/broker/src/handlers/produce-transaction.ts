@@ -109,7 +109,7 @@ function producerErrorOf(error: ErrorCode, apiVersion: number): ErrorCode {
 }
 
 /** By the header alone, which has not been checked yet. */
-function isTransactional(records: Uint8Array): boolean {
+export function isTransactional(records: Uint8Array): boolean {
   return (
     records.length >= RECORD_BATCH_OVERHEAD &&
     batchMagic(records, 0) === BATCH_MAGIC &&

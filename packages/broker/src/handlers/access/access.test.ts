@@ -100,6 +100,14 @@ async function produced(client: SimulatedClient, topic: string): Promise<number 
   return answer.responses[0]?.partitionResponses[0]?.errorCode;
 }
 
+test('ignores the transactional id of a produce request without transactional batches', () =>
+  withRules(async (client) => {
+    await deny(client, TRANSACTIONAL_ID, '*', AclOperation.ALL);
+    const request = { ...produceTo('open', 0, batchOf(['value'])), transactionalId: '' };
+    const { responses } = await client.request(produceRequest, produceResponse, request, PRODUCE_BY_NAME);
+    assert.equal(responses[0]?.partitionResponses[0]?.errorCode, ErrorCode.NONE);
+  }));
+
 test('produce and fetch: a denied topic is refused, the others go on', () =>
   withRules(async (client, cluster) => {
     assert.equal(await produced(client, 'closed'), ErrorCode.NONE);
@@ -162,9 +170,21 @@ test('metadata: refused by name, left out of all, without a name by id; operatio
       ['open'],
     );
     const id = cluster.running.brokers[0]?.services.metadata.image.topics.get('closed')?.id ?? '';
-    const byId = await describe([{ name: null, topicId: uuidFromString(id) }]);
-    assert.equal(byId.topics[0]?.errorCode, ErrorCode.TOPIC_AUTHORIZATION_FAILED);
-    assert.equal(byId.topics[0]?.name, null, 'the name is not told');
+    const openId = cluster.running.brokers[0]?.services.metadata.image.topics.get('open')?.id ?? '';
+    for (const name of [null, '', 'open']) {
+      const byId = await describe([
+        { name, topicId: uuidFromString(id) },
+        { name, topicId: uuidFromString(openId) },
+      ]);
+      assert.deepEqual(
+        byId.topics.map((topic) => [topic.name, topic.errorCode]),
+        [
+          ['open', ErrorCode.NONE],
+          [null, ErrorCode.TOPIC_AUTHORIZATION_FAILED],
+        ],
+        'the ACL check uses the id, and a denial does not reveal the name',
+      );
+    }
     const old = await ask(client, metadataRequest, metadataResponse, { topics: [{ name: 'closed' }] }, 0);
     assert.deepEqual(
       old.topics.map(({ name, errorCode }) => [name, errorCode]),

@@ -7,19 +7,33 @@ import {
   type MetadataRequestTopic,
   type MetadataResponse,
 } from '@moldau/protocol/generated/metadata.ts';
-import { uuidToString } from '@moldau/protocol/uuid.ts';
+import { isZeroUuid, uuidToString } from '@moldau/protocol/uuid.ts';
 import { AclOperation } from '../../image/acl-binding.ts';
 import { clusterOperations } from './cluster-guards.ts';
 import { split, type Asking, type Guard } from './guard.ts';
 import { topicOperations } from './topic-guards.ts';
 
+/** Versions 10 and 11 have a topic id field, but brokers do not support it. */
+export const TOPIC_IDS_VERSION = 12;
+
+/**
+ * The name that identifies a requested topic, or null if its id does. A non-zero id takes precedence:
+ * the Java client sends an empty name with it, not null. The handler and the ACL check must agree on this.
+ */
+export const requestedName = ({ name, topicId }: MetadataRequestTopic): string | null =>
+  isZeroUuid(topicId) ? name : null;
+
 export const metadata: Guard<MetadataRequest, MetadataResponse> = (asking, request) => {
   const { kept, refused } = split(request.topics ?? [], (topic) => mayAsk(asking, request, topic));
-  const refusals = refused.map(({ name, topicId }) =>
-    name === null
-      ? // An id is no secret, the name is.
-        newMetadataResponseTopic({ errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED, name: null, topicId })
-      : newMetadataResponseTopic({ errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED, name }),
+  // The name is nullable only in versions that support topic ids.
+  const hiddenName = asking.context.apiVersion >= TOPIC_IDS_VERSION ? null : '';
+  const refusals = refused.map((topic) =>
+    // Echoes only the identifier that the client sent, so a topic id never reveals a name.
+    newMetadataResponseTopic({
+      errorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+      name: requestedName(topic) ?? hiddenName,
+      topicId: topic.topicId,
+    }),
   );
   const all = request.topics === null || request.topics.length === 0;
   // Before version 1 no names stand for all topics: where all that were named are refused, one of them has to stay, and must not be made.
@@ -46,10 +60,11 @@ export const metadata: Guard<MetadataRequest, MetadataResponse> = (asking, reque
 
 const describes = (asking: Asking, name: string): boolean => asking.topic(AclOperation.DESCRIBE, name);
 
-function mayAsk(asking: Asking, request: MetadataRequest, { name, topicId }: MetadataRequestTopic): boolean {
+function mayAsk(asking: Asking, request: MetadataRequest, topic: MetadataRequestTopic): boolean {
+  const name = requestedName(topic);
   const { image } = asking.services.metadata;
   if (name === null) {
-    const known = image.topicNamesById.get(uuidToString(topicId));
+    const known = image.topicNamesById.get(uuidToString(topic.topicId));
     return known === undefined || describes(asking, known);
   }
   if (!describes(asking, name)) return false;

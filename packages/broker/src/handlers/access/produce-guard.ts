@@ -9,6 +9,7 @@ import {
 } from '@moldau/protocol/generated/produce.ts';
 import { uuidToString } from '@moldau/protocol/uuid.ts';
 import { AclOperation } from '../../image/acl-binding.ts';
+import { isTransactional } from '../produce-transaction.ts';
 import { split, type Guard } from './guard.ts';
 import { TOPIC_REFUSED, TRANSACTIONAL_ID_REFUSED } from './refusal-text.ts';
 
@@ -18,7 +19,13 @@ const TOPIC_IDS_VERSION = 13;
 export const produce: Guard<ProduceRequest, ProduceResponse> = (asking, request) => {
   const { transactionalId } = request;
   const { topicNamesById } = asking.services.metadata.image;
-  const writes = transactionalId === null || asking.transactionalId(AclOperation.WRITE, transactionalId);
+  // As in Kafka, the id matters only for transactional batches. A client may send an empty id for "none".
+  const usesId =
+    transactionalId !== null &&
+    request.topicData.some(({ partitionData }) =>
+      partitionData.some(({ records }) => records !== null && isTransactional(records)),
+    );
+  const writes = !usesId || asking.transactionalId(AclOperation.WRITE, transactionalId);
   const { kept, refused } = split(request.topicData, ({ name, topicId }) => {
     if (!writes) return false;
     const known =
