@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
+import { deleteRecordsRequest, deleteRecordsResponse } from '@moldau/protocol/generated/delete-records.ts';
 import {
   listOffsetsRequest,
   listOffsetsResponse,
@@ -157,4 +158,25 @@ test('a stored batch whose records are not what it says is found as a whole', ()
     await new Promise((resolve) => partition!.appendOwn(batch, 0, resolve));
     const found = await list(client, SOME_TIME + 5);
     assert.deepEqual(brief(found), [ErrorCode.NONE, 0, SOME_TIME + 10, 0]);
+  }));
+
+test('ignores deleted records of the batch that contains the log start offset', () =>
+  withRecords(async (client) => {
+    const deleteBefore = (offset: number) =>
+      ask(client, deleteRecordsRequest, deleteRecordsResponse, {
+        topics: [{ name: 'topic', partitions: [{ partitionIndex: 0, offset }] }],
+      });
+    const append = (...times: number[]) =>
+      produce(
+        client,
+        'topic',
+        batchOf(times.map(String), { timestamps: times.map((time) => SOME_TIME - 1000 + time) }),
+      );
+    await deleteBefore(2);
+    assert.equal((await list(client, SOME_TIME - 1000 + 25)).offset, 3, 'continues in the next batch');
+    await append(90, 50, 60);
+    await deleteBefore(7);
+    assert.equal((await list(client, MAX_TIMESTAMP)).offset, 8, 'the largest that remains');
+    await append(70);
+    assert.equal((await list(client, MAX_TIMESTAMP)).offset, 9, 'a later batch has a larger one');
   }));

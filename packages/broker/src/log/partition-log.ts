@@ -163,10 +163,13 @@ export interface PartitionLog {
   read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice>;
   /** A `read` from `offset` on comes soon. Only where that may take a round trip, which begins now then. False: it is one at the tail. */
   expectRead?(offset: number): boolean;
-  /** The first batch, from `startOffset` on, that holds a record of `timestamp` or later; undefined when there is none. */
-  findByTimestamp(timestamp: number): Promise<FoundBatch | undefined>;
-  /** The batch that holds the record of the largest timestamp; undefined when the log is empty. */
-  findMaxTimestamp(): Promise<FoundBatch | undefined>;
+  /**
+   * The first batch whose max timestamp is `timestamp` or later; undefined if there is none.
+   * @param fromOffset batches that end before it are ignored. Default and minimum: `startOffset`.
+   */
+  findByTimestamp(timestamp: number, fromOffset?: number): Promise<FoundBatch | undefined>;
+  /** The first batch with the largest max timestamp; undefined if there is none. `fromOffset` as above. */
+  findMaxTimestamp(fromOffset?: number): Promise<FoundBatch | undefined>;
   /**
    * The end offset of the largest leader epoch that is not above `epoch` (OffsetForLeaderEpoch, KIP-101), and that epoch; undefined when the log
    * knows no such epoch.

@@ -10,6 +10,7 @@ import {
   batchCodecId,
   batchLeaderEpoch,
   batchMaxTimestamp,
+  batchNextOffset,
   batchRecordCount,
   batchSizeInBytes,
 } from '@moldau/protocol/records/batch-header.ts';
@@ -17,6 +18,7 @@ import { RecordError } from '@moldau/protocol/records/record-error.ts';
 import { RecordCursor } from '@moldau/protocol/records/record-reader.ts';
 import type { Decompression } from '../fairness/decompression.ts';
 import type { Turns } from '../fairness/turns.ts';
+import type { FoundBatch } from '../log/partition-log.ts';
 import type { Partition } from './partition.ts';
 
 /** The end: high watermark or, read_committed, last stable offset. */
@@ -68,60 +70,78 @@ export async function findOffset(
     case EARLIEST_TIMESTAMP:
     case EARLIEST_LOCAL_TIMESTAMP:
       return { ...NOTHING, offset: partition.logStartOffset, leaderEpoch: log.latestEpoch ?? leaderEpoch };
-    case MAX_TIMESTAMP: {
-      const found = await log.findMaxTimestamp();
-      return found === undefined
-        ? NOTHING
-        : recordAtOrAfter(
-            found.bytes,
-            batchMaxTimestamp(found.bytes, 0),
-            partition.logStartOffset,
-            end,
-            means,
-          );
-    }
+    case MAX_TIMESTAMP:
+      return below(end, await findLargest(partition, means));
     case LATEST_TIERED_TIMESTAMP:
     case EARLIEST_PENDING_UPLOAD_TIMESTAMP:
       return NOTHING;
-    default: {
+    default:
       if (timestamp < 0) return { ...NOTHING, error: ErrorCode.UNSUPPORTED_VERSION };
-      const found = await log.findByTimestamp(timestamp);
-      return found === undefined
-        ? NOTHING
-        : recordAtOrAfter(found.bytes, timestamp, partition.logStartOffset, end, means);
-    }
+      return below(end, await findFirst(partition, timestamp, means));
   }
 }
 
-/** The first record of the batch, from `start` on and below `end`, of `timestamp` or later. */
-async function recordAtOrAfter(
+const below = (end: number, found: FoundOffset): FoundOffset => (found.offset < end ? found : NOTHING);
+
+/**
+ * The first record of `timestamp` or later. A batch's max timestamp can belong to a record that
+ * DeleteRecords or compaction has removed, so a candidate batch may have no match.
+ */
+async function findFirst(partition: Partition, timestamp: number, means: SearchMeans): Promise<FoundOffset> {
+  for (let from = 0; ;) {
+    const batch = await partition.log.findByTimestamp(timestamp, from);
+    if (batch === undefined) return NOTHING;
+    const found = await searchBatch(batch.bytes, timestamp, partition.logStartOffset, means);
+    if (found.timestamp >= timestamp) return found;
+    from = batchNextOffset(batch.bytes, 0);
+    await means.turns.pause(means.owner);
+  }
+}
+
+/** The first record with the largest timestamp, ignoring records before the log start offset. */
+async function findLargest(partition: Partition, means: SearchMeans): Promise<FoundOffset> {
+  const start = partition.logStartOffset;
+  const search = async (batch: FoundBatch | undefined): Promise<FoundOffset> =>
+    batch === undefined ? NOTHING : searchBatch(batch.bytes, batchMaxTimestamp(batch.bytes, 0), start, means);
+  const first = await partition.log.findMaxTimestamp();
+  const found = await search(first);
+  if (first === undefined || first.baseOffset >= start) return found;
+  // The log starts inside this batch, so its max timestamp may belong to a deleted record.
+  const later = await search(await partition.log.findMaxTimestamp(batchNextOffset(first.bytes, 0)));
+  return later.timestamp > found.timestamp ? later : found;
+}
+
+/**
+ * The batch's first record of `timestamp` or later, or else its first record with the largest timestamp.
+ * Records before offset `start` are ignored.
+ */
+async function searchBatch(
   batch: Uint8Array,
   timestamp: number,
   start: number,
-  end: number,
   { turns, decompression, owner }: SearchMeans,
 ): Promise<FoundOffset> {
   // An empty batch may name a codec though it has nothing to decompress.
   if (batchRecordCount(batch, 0) === 0) return NOTHING;
   const bytes = batch.subarray(RECORD_BATCH_OVERHEAD, batchSizeInBytes(batch, 0));
   const compressed = { codec: batchCodecId(batch, 0), bytes };
-  let found: { readonly offset: number; readonly timestamp: number } | undefined;
+  const found = { error: ErrorCode.NONE, leaderEpoch: batchLeaderEpoch(batch, 0), offset: -1, timestamp: -1 };
   try {
-    found = await decompression.lookInto(compressed, owner, async (records) => {
+    await decompression.lookInto(compressed, owner, async (records) => {
       const cursor = new RecordCursor(batch, 0, records, 0, records.length);
-      for (let looked = 1; cursor.nextTime(); looked++) {
-        if (cursor.offset >= start && cursor.timestamp >= timestamp) {
-          return { offset: cursor.offset, timestamp: cursor.timestamp };
+      for (let count = 1; found.timestamp < timestamp && cursor.nextTime(); count++) {
+        if (cursor.offset >= start && cursor.timestamp > found.timestamp) {
+          found.offset = cursor.offset;
+          found.timestamp = cursor.timestamp;
         }
-        if (looked % RECORDS_BETWEEN_PAUSES === 0) await turns.pause(owner);
+        if (count % RECORDS_BETWEEN_PAUSES === 0) await turns.pause(owner);
       }
-      return undefined;
     });
   } catch (error) {
     if (!(error instanceof RecordError || error instanceof CompressionError)) throw error;
-    // Versions of before stored what producers sent: then the answer is the batch.
-    found = { offset: Math.max(start, batchBaseOffset(batch, 0)), timestamp: batchMaxTimestamp(batch, 0) };
+    // Earlier versions stored batches without validating their records. Fall back to the header.
+    found.offset = Math.max(start, batchBaseOffset(batch, 0));
+    found.timestamp = batchMaxTimestamp(batch, 0);
   }
-  if (found === undefined || found.offset >= end) return NOTHING;
-  return { error: ErrorCode.NONE, leaderEpoch: batchLeaderEpoch(batch, 0), ...found };
+  return found.offset < 0 ? NOTHING : found;
 }

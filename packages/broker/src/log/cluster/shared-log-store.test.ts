@@ -212,6 +212,8 @@ describe('what readers ask of the log besides', () => {
       [0, 2, 6, undefined],
     );
     assert.equal((await world.run(log.findMaxTimestamp()))?.baseOffset, 6);
+    assert.equal((await world.run(log.findByTimestamp(150, 4)))?.baseOffset, 4);
+    assert.equal((await world.run(log.findMaxTimestamp(8)))?.baseOffset, 8);
     await world.run(log.deleteBefore(7));
     assert.deepEqual([await found(0), (await world.run(log.findMaxTimestamp()))?.baseOffset], [7, 7]);
   });

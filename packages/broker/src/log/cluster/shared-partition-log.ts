@@ -225,12 +225,12 @@ export class SharedPartitionLog
     return tail.evicted < tail.end ? tail.at(tail.evicted).baseOffset : this.durableEndOffset;
   }
 
-  findByTimestamp(timestamp: number): Promise<FoundBatch | undefined> {
-    return this.#reading(() => findByTimestamp(this.#context, this, timestamp));
+  findByTimestamp(timestamp: number, fromOffset = 0): Promise<FoundBatch | undefined> {
+    return this.#reading(() => findByTimestamp(this.#context, this, timestamp, fromOffset));
   }
 
-  findMaxTimestamp(): Promise<FoundBatch | undefined> {
-    return this.#reading(() => findMaxTimestamp(this.#context, this));
+  findMaxTimestamp(fromOffset = 0): Promise<FoundBatch | undefined> {
+    return this.#reading(() => findMaxTimestamp(this.#context, this, fromOffset));
   }
 
   endOffsetOfEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined {

@@ -22,8 +22,9 @@ export async function findByTimestamp(
   { sequencer, stored }: TimeSearchParts,
   log: SearchedLog,
   timestamp: number,
+  fromOffset: number,
 ): Promise<FoundBatch | undefined> {
-  for (let from = log.startOffset; from < log.durableEndOffset;) {
+  for (let from = Math.max(log.startOffset, fromOffset); from < log.durableEndOffset;) {
     const row = await sequencer.findTime(log.number, from, timestamp);
     if (row === undefined) return undefined;
     const found = await findInRow(
@@ -43,17 +44,19 @@ export async function findByTimestamp(
 export async function findMaxTimestamp(
   { sequencer, stored }: TimeSearchParts,
   log: SearchedLog,
+  fromOffset: number,
 ): Promise<FoundBatch | undefined> {
-  const row = await sequencer.findLargestTime(log.number, log.startOffset);
+  const start = Math.max(log.startOffset, fromOffset);
+  const row = await sequencer.findLargestTime(log.number, start);
   if (row === undefined || row.maxTimestamp < 0) return undefined;
-  const from = Math.max(log.startOffset, row.baseOffset);
+  const from = Math.max(start, row.baseOffset);
   const found = await findInRow(stored, log.number, from, row.nextOffset, row.maxTimestamp);
   if (found !== undefined) return found;
   // It lay in front of the start: the largest is in what is left of that row, or in a later one.
   let largest = (await sequencer.findLargestTime(log.number, row.nextOffset))?.maxTimestamp ?? -1;
   for await (const { bytes, starts } of piecesOf(stored, log.number, from, row.nextOffset))
     for (const at of starts) largest = Math.max(largest, recordsMaxTimestamp(bytes, at));
-  return largest < 0 ? undefined : findByTimestamp({ sequencer, stored }, log, largest);
+  return largest < 0 ? undefined : findByTimestamp({ sequencer, stored }, log, largest, start);
 }
 
 async function findInRow(

@@ -161,12 +161,12 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
     return readLog(this.state, offset, limits);
   }
 
-  findByTimestamp(timestamp: number): Promise<FoundBatch | undefined> {
-    return findByTimestamp(this.state, timestamp);
+  findByTimestamp(timestamp: number, fromOffset = 0): Promise<FoundBatch | undefined> {
+    return findByTimestamp(this.state, timestamp, fromOffset);
   }
 
-  findMaxTimestamp(): Promise<FoundBatch | undefined> {
-    return findMaxTimestamp(this.state);
+  findMaxTimestamp(fromOffset = 0): Promise<FoundBatch | undefined> {
+    return findMaxTimestamp(this.state, fromOffset);
   }
 
   endOffsetOfEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined {

@@ -8,37 +8,43 @@ import { readLog } from './partition-reader.ts';
 import type { Segment } from '../segment/segment.ts';
 import { scanSegment } from '../segment/segment-scan.ts';
 
-/** The first batch from the log's start on that has a record of `timestamp` or later. */
-export async function findByTimestamp(log: LogState, timestamp: number): Promise<FoundBatch | undefined> {
+/** The first batch that has a record of `timestamp` or later, from the log start and `fromOffset` on. */
+export async function findByTimestamp(
+  log: LogState,
+  timestamp: number,
+  fromOffset: number,
+): Promise<FoundBatch | undefined> {
+  const start = (): number => Math.max(log.startOffset, fromOffset);
   // What is in no segment now may be in one when the segments have been searched: take hold of it first.
   const tail = unwritten(log);
   for (const segment of await log.segments.load()) {
     if (segment.deleted || segment.written.size === 0) continue;
     try {
       if ((await segment.largestTimestamp()).timestamp < timestamp) continue;
-      const found = await findInSegment(log, segment, timestamp);
+      const found = await findInSegment(segment, timestamp, start());
       if (found !== undefined) return found;
     } catch (error) {
       // Compaction has replaced it, and it is gone.
-      if (segment.replaced) return findByTimestamp(log, timestamp);
+      if (segment.replaced) return findByTimestamp(log, timestamp, fromOffset);
       throw error;
     }
   }
-  const batch = tail.find((batch) => batch.maxTimestamp >= timestamp && batch.lastOffset >= log.startOffset);
+  const batch = tail.find((batch) => batch.maxTimestamp >= timestamp && batch.lastOffset >= start());
   return batch === undefined ? undefined : { bytes: batch.bytes, baseOffset: batch.baseOffset };
 }
 
-/** The first batch that has the largest timestamp of all. */
-export async function findMaxTimestamp(log: LogState): Promise<FoundBatch | undefined> {
+/** The first batch that has the largest timestamp, from the log start and `fromOffset` on. */
+export async function findMaxTimestamp(log: LogState, fromOffset: number): Promise<FoundBatch | undefined> {
+  const start = (): number => Math.max(log.startOffset, fromOffset);
   const tail = unwritten(log);
   let best = { timestamp: -1, offset: -1 };
   for (const segment of await log.segments.load()) {
-    const largest = await largestOf(segment, log.startOffset);
-    if (largest === undefined) return findMaxTimestamp(log);
+    const largest = await largestOf(segment, start());
+    if (largest === undefined) return findMaxTimestamp(log, fromOffset);
     if (largest.timestamp > best.timestamp) best = largest;
   }
   for (const batch of tail) {
-    if (batch.maxTimestamp > best.timestamp && batch.lastOffset >= log.startOffset)
+    if (batch.maxTimestamp > best.timestamp && batch.lastOffset >= start())
       best = { timestamp: batch.maxTimestamp, offset: batch.lastOffset };
   }
   if (best.offset < 0) return undefined;
@@ -88,17 +94,16 @@ function unwritten(log: LogState): AppendedBatch[] {
 }
 
 async function findInSegment(
-  log: LogState,
   segment: Segment,
   timestamp: number,
+  startOffset: number,
 ): Promise<FoundBatch | undefined> {
   let found: { position: number; size: number } | undefined;
   await scanSegment(segment, {
     from: await segment.indexes.locateTime(timestamp),
     whole: false,
     onBatch: (bytes, at, position, size) => {
-      if (recordsMaxTimestamp(bytes, at) < timestamp || batchLastOffset(bytes, at) < log.startOffset)
-        return true;
+      if (recordsMaxTimestamp(bytes, at) < timestamp || batchLastOffset(bytes, at) < startOffset) return true;
       found = { position, size };
       return false;
     },
