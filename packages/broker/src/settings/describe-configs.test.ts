@@ -219,3 +219,26 @@ describe('DescribeConfigs', () => {
     });
   }
 });
+
+describe('a listener-prefixed config', () => {
+  const described = (name: string, file: string) => told('BROKER', '0', file, [name]).configs[0];
+
+  it('has the type, value and synonyms of the config that it overrides', () => {
+    const name = 'listener.name.outer.ssl.keystore.type';
+    const config = described(name, `${name}=PEM`);
+    assert.deepEqual([config?.value, config?.isSensitive, config?.configType], ['PEM', false, 2]);
+    assert.deepEqual(
+      config?.synonyms.map((synonym) => `${synonym.name}=${synonym.value}`),
+      [`${name}=PEM`, 'ssl.keystore.type=JKS'],
+    );
+  });
+
+  it('hides secrets, also in its synonyms', () => {
+    for (const suffix of ['ssl.key.password', 'plain.sasl.jaas.config', 'unknown.config']) {
+      const name = `listener.name.outer.${suffix}`;
+      const config = described(name, `${name}=hunter2\nssl.key.password=hunter2`);
+      assert.equal(config?.isSensitive, true);
+      assert.doesNotMatch(JSON.stringify(config), /hunter2/);
+    }
+  });
+});

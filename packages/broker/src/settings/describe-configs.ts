@@ -15,6 +15,7 @@ import { groupSynonym, resolveGroupConfig } from './group-config.ts';
 import { refusal, SUCCESS, type Outcome } from './outcome.ts';
 import { brokerLayers, resolveConfig, type ResolvedConfig } from './resolve-config.ts';
 import { isSensitive, type SettingDefinition, type SettingType } from './setting.ts';
+import { definitionOf, unprefixedName } from './setting-values.ts';
 import { resolveTopicConfig } from './topic-config.ts';
 import { brokerSynonyms, TOPIC_SYNONYMS } from './topic-synonyms.ts';
 
@@ -171,7 +172,9 @@ function describeClientMetrics(overrides: ConfigOverrides | undefined): Describe
 
 function describeBroker(layers: readonly BrokerConfigLayer[]): DescribedConfig[] {
   const set = new Map(layers.toReversed().flatMap(({ configs }) => [...configs]));
-  const known = shown(BROKER_SETTINGS.values(), set).map((definition) => {
+  const others = [...set.keys()].filter((name) => !BROKER_SETTINGS.has(name));
+  const prefixed = others.flatMap((name) => definitionOf(name) ?? []);
+  const known = [...shown(BROKER_SETTINGS.values(), set), ...prefixed].map((definition) => {
     const none = { configs: undefined, source: ConfigSource.UNKNOWN };
     const resolved = resolveConfig(definition, none, [{ name: definition.name, factor: 1 }], layers);
     return describe(
@@ -181,8 +184,8 @@ function describeBroker(layers: readonly BrokerConfigLayer[]): DescribedConfig[]
       definition.dynamic === 'read-only',
     );
   });
-  const unknown = [...set.keys()]
-    .filter((name) => !BROKER_SETTINGS.has(name))
+  const unknown = others
+    .filter((name) => definitionOf(name) === undefined)
     .map((name) => describeUnknown(name, synonymsOf(name, layers)));
   return [...known, ...unknown].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
@@ -260,7 +263,8 @@ function topicSynonyms(topicSetting: string, layers: readonly BrokerConfigLayer[
 }
 
 function synonymsOf(name: string, layers: readonly BrokerConfigLayer[]): DescribedSynonym[] {
-  const names = brokerSynonyms(name);
+  const general = unprefixedName(name);
+  const names = general === undefined ? brokerSynonyms(name) : [name, general];
   const defaults = names.flatMap((synonym) => {
     const value = BROKER_SETTINGS.get(synonym)?.default ?? null;
     return value === null ? [] : [{ name: synonym, value, source: ConfigSource.DEFAULT_CONFIG }];

@@ -5,9 +5,9 @@
 // Must stay true: a stored text that does not parse (written by another version) is passed over, never an error: what is stored was
 // checked when it was accepted.
 import type { MetadataImage } from '../image/image.ts';
-import { BROKER_SETTINGS } from './all-settings.ts';
 import type { BrokerSettings } from './broker-settings.ts';
 import { ConfigSource, type BrokerConfigLayer } from './config-source.ts';
+import { definitionOf } from './setting-values.ts';
 import { parseSetting, type ParsedSetting } from './setting-value.ts';
 import type { SettingDefinition } from './setting.ts';
 import type { Synonym } from './topic-synonyms.ts';
@@ -65,7 +65,7 @@ function parse(definition: SettingDefinition, text: string | undefined): ParsedS
 }
 
 function parseSynonym({ name, factor }: Synonym, text: string | undefined): ParsedSetting | undefined {
-  const definition = BROKER_SETTINGS.get(name);
+  const definition = definitionOf(name);
   const parsed = definition === undefined ? undefined : parse(definition, text);
   if (parsed === undefined || factor === 1) {
     return parsed;

@@ -15,12 +15,19 @@ const OF_MECHANISM = /^(?:plain|scram-sha-256|scram-sha-512|oauthbearer|gssapi)\
 const BY_LISTENER =
   /^(?:ssl\.|sasl\.|(?:connections\.max\.reauth\.ms|max\.connections|max\.connection\.creation\.rate)$)/;
 
+/** The config that a listener-prefixed name overrides, or undefined if the name has no valid prefix. */
+export function unprefixedName(name: string): string | undefined {
+  const ofListener = OF_LISTENER.exec(name)?.[1];
+  if (ofListener === undefined) return undefined;
+  const general = OF_MECHANISM.exec(ofListener)?.[1] ?? ofListener;
+  return BY_LISTENER.test(general) ? general : undefined;
+}
+
 /** What is known of the setting, that of one listener included. */
 export function definitionOf(name: string): SettingDefinition | undefined {
-  const ofListener = OF_LISTENER.exec(name)?.[1];
-  if (ofListener === undefined) return BROKER_SETTINGS.get(name);
-  const general = OF_MECHANISM.exec(ofListener)?.[1] ?? ofListener;
-  const definition = BY_LISTENER.test(general) ? BROKER_SETTINGS.get(general) : undefined;
+  const general = unprefixedName(name);
+  if (general === undefined) return BROKER_SETTINGS.get(name);
+  const definition = BROKER_SETTINGS.get(general);
   return definition === undefined ? undefined : { ...definition, name };
 }
 
