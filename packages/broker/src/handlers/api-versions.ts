@@ -59,6 +59,8 @@ export function apiVersions(apis: () => Iterable<AnyApi>): AnyApi {
     request: apiVersionsRequest,
     response: apiVersionsResponse,
     handle(services, context, request) {
+      if (context.connection.login.abortExchange())
+        return apiVersionsAnswer([], ErrorCode.ILLEGAL_SASL_STATE);
       const named = SOFTWARE.test(request.clientSoftwareName) && SOFTWARE.test(request.clientSoftwareVersion);
       const valid = context.apiVersion < FIRST_WITH_SOFTWARE || named;
       if (named)

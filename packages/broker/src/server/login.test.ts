@@ -95,6 +95,15 @@ test('a mechanism that is not offered is answered with those that are, and the c
     await client.ended;
   }));
 
+test('responds to ApiVersions after the handshake with ILLEGAL_SASL_STATE and closes the connection', () =>
+  simulate({ settings: SETTINGS }, async (cluster) => {
+    const client = await atTheDoor(cluster);
+    await handshake(client, 'PLAIN');
+    const { errorCode } = await ask(client, apiVersionsRequest, apiVersionsResponse, {}, 0);
+    assert.equal(errorName(errorCode), 'ILLEGAL_SASL_STATE');
+    await client.ended;
+  }));
+
 test('where nobody is asked to log in, who tries is told so', () =>
   simulate({ settings: SETTINGS }, async (cluster) => {
     const client = await cluster.connect();

@@ -95,6 +95,6 @@ test('each state lets in what belongs to it', () => {
   const keys = [ApiKey.ApiVersions, ApiKey.SaslHandshake, ApiKey.SaslAuthenticate, ApiKey.Produce];
   const letIn = (ms: number) =>
     states.map((state) => keys.map((key) => (admits(state, key, ms) ? 1 : 0)).join(''));
-  assert.deepEqual(letIn(9), ['1100', '0010', '1111', '0000']);
-  assert.deepEqual(letIn(10), ['1100', '0010', '0100', '0000'], 'a login that is over can only be made anew');
+  assert.deepEqual(letIn(9), ['1100', '1010', '1111', '0000']);
+  assert.deepEqual(letIn(10), ['1100', '1010', '0100', '0000'], 'a login that is over can only be made anew');
 });

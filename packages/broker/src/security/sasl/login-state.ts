@@ -79,7 +79,8 @@ export function admits(state: LoginState, apiKey: number, monotonicMs: number): 
     case 'handshake':
       return apiKey === ApiKey.ApiVersions || apiKey === ApiKey.SaslHandshake;
     case 'exchange':
-      return apiKey === ApiKey.SaslAuthenticate;
+      // The ApiVersions handler responds with ILLEGAL_SASL_STATE and fails the authentication.
+      return apiKey === ApiKey.SaslAuthenticate || apiKey === ApiKey.ApiVersions;
     case 'in':
       return (
         apiKey === ApiKey.SaslHandshake ||

@@ -101,6 +101,14 @@ export class Login {
     return admits(this.#state, apiKey, this.#rules.clock.monotonic());
   }
 
+  /** Fails a SASL exchange that is in progress, which closes the connection. Returns whether there was one. */
+  abortExchange(): boolean {
+    if (this.#state.at !== 'exchange') return false;
+    this.#state = { at: 'out' };
+    this.#exchange = undefined;
+    return true;
+  }
+
   /** @param framed messages will come in SaslAuthenticate requests */
   async handshake(mechanism: string, framed: boolean): Promise<LoginAnswer> {
     const answer = await this.#advance({ kind: 'handshake', mechanism, framed });
