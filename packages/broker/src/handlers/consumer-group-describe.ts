@@ -8,9 +8,9 @@ import {
   type ConsumerGroupDescribeResponse,
 } from '@moldau/protocol/generated/consumer-group-describe.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
-import { GROUP_VERSION } from '../image/features.ts';
 import { consumerGroupDescribe as guard } from './access/consumer-group-guards.ts';
 import { GROUP_OPERATIONS } from './authorized-operations.ts';
+import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
 
 export const consumerGroupDescribe = defineApi<ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse>({
@@ -21,14 +21,14 @@ export const consumerGroupDescribe = defineApi<ConsumerGroupDescribeRequest, Con
     levels: [{ asked: 'groupIds', answered: 'groups', by: [] }],
     size: 100,
   },
-  async handle({ groups, metadata }, context, request) {
-    if (!metadata.image.features.has(GROUP_VERSION)) {
+  async handle(services, context, request) {
+    if (!isGroupProtocolEnabled(services, 'consumer')) {
       const errorCode = ErrorCode.UNSUPPORTED_VERSION;
       return newConsumerGroupDescribeResponse({
         groups: request.groupIds.map((groupId) => newDescribedGroup({ groupId, errorCode })),
       });
     }
-    const response = await groups.consumerGroupDescribe(request, context);
+    const response = await services.groups.consumerGroupDescribe(request, context);
     if (request.includeAuthorizedOperations) {
       for (const group of response.groups)
         if (group.errorCode === ErrorCode.NONE) group.authorizedOperations = GROUP_OPERATIONS;

@@ -8,8 +8,8 @@ import {
 } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { AclOperation, ResourceType } from '../image/acl-binding.ts';
-import { GROUP_VERSION } from '../image/features.ts';
 import { consumerGroupHeartbeat as guard } from './access/consumer-group-guards.ts';
+import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
 
 export const consumerGroupHeartbeat = defineApi<
@@ -20,8 +20,9 @@ export const consumerGroupHeartbeat = defineApi<
   response: consumerGroupHeartbeatResponse,
   tooLong: newConsumerGroupHeartbeatResponse,
   guard,
-  handle({ access, groups, metadata, turns }, context, request) {
-    if (!metadata.image.features.has(GROUP_VERSION))
+  handle(services, context, request) {
+    const { access, groups, turns } = services;
+    if (!isGroupProtocolEnabled(services, 'consumer'))
       return newConsumerGroupHeartbeatResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
     return groups.consumerGroupHeartbeat(request, {
       apiVersion: context.apiVersion,

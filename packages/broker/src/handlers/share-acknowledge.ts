@@ -13,6 +13,7 @@ import { reachedBroker } from '../image/broker-endpoint.ts';
 import { uuidFromString } from '@moldau/protocol/uuid.ts';
 import { FINAL_EPOCH } from '../share/share-sessions.ts';
 import { shareAcknowledge as guard } from './access/share-guards.ts';
+import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
 import { acknowledge, askedPartitions, sessionOf, type Acknowledged } from './share/share-session-request.ts';
 
@@ -21,6 +22,8 @@ export const shareAcknowledge = defineApi<ShareAcknowledgeRequest, ShareAcknowle
   response: shareAcknowledgeResponse,
   guard,
   async handle(services, context, request) {
+    if (!isGroupProtocolEnabled(services, 'share'))
+      return newShareAcknowledgeResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
     const { groupId, memberId, shareSessionEpoch } = request;
     if (groupId === null || !memberId)
       return newShareAcknowledgeResponse({
@@ -29,10 +32,9 @@ export const shareAcknowledge = defineApi<ShareAcknowledgeRequest, ShareAcknowle
       });
     const session = sessionOf(services, context, { groupId, memberId, shareSessionEpoch }, false);
     if (typeof session === 'number') return newShareAcknowledgeResponse({ errorCode: session });
-    const { renewsLocks, recordLockDurationMs } = services.shares.configOf(groupId);
-    const mayRenew = request.isRenewAck && renewsLocks;
+    const { recordLockDurationMs } = services.shares.configOf(groupId);
     const asked = await askedPartitions(services, context, request.topics);
-    const acknowledged = await acknowledge(services, context, session, asked, mayRenew);
+    const acknowledged = await acknowledge(services, context, session, asked, request.isRenewAck);
     if (shareSessionEpoch === FINAL_EPOCH) services.shares.sessions.end(session);
     await session.released;
     return responseOf(services, context, acknowledged, recordLockDurationMs);

@@ -84,10 +84,10 @@ test('a session that ends gives back what its member has, and so does a connecti
     await produce(producer, 'jobs', batchOf(['a']));
     await first.take();
     await first.acknowledge([], true);
-    assert.equal(await second.take(), 'a x1');
+    assert.equal(await second.take(), 'a x2');
     second.client.disconnect();
     const third = await ShareMember.of(await cluster.connect(), 'jobs', 3);
-    assert.equal(await third.take([], { maxWaitMs: 1000 }), 'a x1');
+    assert.equal(await third.take([], { maxWaitMs: 1000 }), 'a x3');
   }));
 
 test('record_limit gives no more records than were asked for, and the whole batch to read them from', () =>
@@ -170,7 +170,40 @@ test('a group that reads what is committed waits for the end of transactions, an
       topicId: uuidToString(first.topicId),
       partition: 0,
     });
-    await first.acknowledge(said('3 3 1'));
-    await second.acknowledge(said('1 1 1'));
-    assert.equal(state?.state.startOffset, 5, 'markers and aborted records hold up nothing');
+    // Markers are delivered, and clients acknowledge them as gaps.
+    await first.acknowledge(said('3 4 1 0'));
+    await second.acknowledge(said('1 2 1 0'));
+    assert.equal(state?.state.startOffset, 5, 'aborted records need no acknowledgement');
+  }));
+
+test('lists a partition without records only in the response that adds it to the session', () =>
+  withMembers(async ({ first }) => {
+    const listed = async (how = {}): Promise<number[]> =>
+      (await first.fetch([], how)).responses.flatMap(({ partitions }) =>
+        partitions.map(({ errorCode }) => errorCode),
+      );
+    const topics = [
+      { topicId: first.topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] },
+    ];
+    assert.deepEqual(await listed(), [ErrorCode.NONE]);
+    assert.deepEqual(await listed({ topics }), []);
+    await listed({ forgottenTopicsData: [{ topicId: first.topicId, partitions: [0] }] });
+    assert.deepEqual(await listed({ topics }), [ErrorCode.NONE]);
+  }));
+
+test('returns INVALID_RECORD_STATE for a renewal when the group has disabled renewals', () =>
+  withMembers(async ({ producer, first }) => {
+    const group = { resourceType: ConfigResourceType.GROUP, resourceName: first.groupId };
+    await setConfig(producer, group, 'share.renew.acknowledge.enable', 'false');
+    await produce(producer, 'jobs', batchOf(['a']));
+    await first.take();
+    const response = await first.acknowledge(said('0 0 4'));
+    assert.equal(response.responses[0]?.partitions[0]?.errorCode, ErrorCode.INVALID_RECORD_STATE);
+  }));
+
+test('rejects a negative by_duration', () =>
+  withMembers(async ({ producer, first }) => {
+    const group = { resourceType: ConfigResourceType.GROUP, resourceName: first.groupId };
+    const error = await setConfig(producer, group, 'share.auto.offset.reset', 'by_duration:-PT1H');
+    assert.equal(error, ErrorCode.INVALID_CONFIG);
   }));

@@ -20,6 +20,7 @@ import {
   type ShareSession,
 } from '../share/share-sessions.ts';
 import { shareFetch as guard } from './access/share-guards.ts';
+import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
 import {
   acknowledge,
@@ -41,6 +42,7 @@ export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
     const { groupId, memberId, shareSessionEpoch: epoch } = request;
     const failed = (errorCode: ErrorCode, errorMessage: string | null = null): ShareFetchResponse =>
       newShareFetchResponse({ errorCode, errorMessage });
+    if (!isGroupProtocolEnabled(services, 'share')) return failed(ErrorCode.UNSUPPORTED_VERSION);
     if (groupId === null || !memberId)
       return failed(ErrorCode.INVALID_REQUEST, 'Groups and members have ids.');
     const { maxWaitMs, minBytes, maxBytes, maxRecords } = request;
@@ -51,37 +53,38 @@ export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
       return failed(ErrorCode.INVALID_REQUEST, 'A new share session has nothing to acknowledge.');
     const session = sessionOf(services, context, { groupId, memberId, shareSessionEpoch: epoch }, true);
     if (typeof session === 'number') return failed(session);
-    if (!(await changePartitions(services, context, session, request, asked))) {
+    const added = await changePartitions(services, context, session, request, asked);
+    if (added === undefined) {
       services.shares.sessions.end(session);
       return failed(ErrorCode.SHARE_SESSION_LIMIT_REACHED);
     }
     await services.turns.pause(context.connection);
     const config = services.shares.configOf(groupId);
-    const acknowledged = await acknowledge(
-      services,
-      context,
-      session,
-      asked,
-      request.isRenewAck && config.renewsLocks,
-    );
+    const acknowledged = await acknowledge(services, context, session, asked, request.isRenewAck);
     if (epoch === FINAL_EPOCH) services.shares.sessions.end(session);
     await session.released;
     const taken = await take(services, context, session, request, acknowledged);
-    return responseOf(services, context, config.recordLockDurationMs, taken, acknowledged);
+    return responseOf(services, context, config.recordLockDurationMs, {
+      added: epoch === FINAL_EPOCH ? [] : added,
+      taken,
+      acknowledged,
+    });
   },
 });
 
-/** False: there are too many in all sessions. */
+/** Returns the partitions that are new to the session, or undefined if the partition limit is reached. */
 async function changePartitions(
   { shares: { sessions }, turns }: Services,
   context: RequestContext,
   session: ShareSession,
   { forgottenTopicsData }: ShareFetchRequest,
   asked: readonly AskedPartition[],
-): Promise<boolean> {
-  let hasRoom = true;
+): Promise<SessionPartition[] | undefined> {
+  const added: SessionPartition[] = [];
+  let fits = true;
   await turns.each(context.connection, asked, ({ partition }) => {
-    hasRoom &&= sessions.add(session, partition);
+    if (!session.has(partition)) added.push(partition);
+    fits &&= sessions.add(session, partition);
   });
   for (const { topicId, partitions } of forgottenTopicsData) {
     const id = uuidToString(topicId);
@@ -89,7 +92,7 @@ async function changePartitions(
       sessions.forget(session, { topicId: id, partition }),
     );
   }
-  return hasRoom;
+  return fits ? added : undefined;
 }
 
 async function take(
@@ -112,12 +115,18 @@ async function take(
   });
 }
 
+interface Results {
+  /** Partitions that this request added to the session. The response lists them even without records. */
+  readonly added: readonly SessionPartition[];
+  readonly taken: readonly TakenRecords[];
+  readonly acknowledged: readonly Acknowledged[];
+}
+
 async function responseOf(
   services: Services,
   context: RequestContext,
   acquisitionLockTimeoutMs: number,
-  taken: readonly TakenRecords[],
-  acknowledged: readonly Acknowledged[],
+  { added, taken, acknowledged }: Results,
 ): Promise<ShareFetchResponse> {
   const response = newShareFetchResponse({ acquisitionLockTimeoutMs });
   const leaders = new Set<number>();
@@ -143,6 +152,7 @@ async function responseOf(
     data.currentLeader = { leaderId: image.leader, leaderEpoch: image.leaderEpoch };
     leaders.add(image.leader);
   };
+  await services.turns.each(context.connection, added, dataOf);
   let bytes = 0;
   await services.turns.each(context.connection, taken, ({ partition, error, image, acquired, records }) => {
     const data = dataOf(partition);

@@ -1,6 +1,8 @@
 // ShareGroupDescribe: the members of share groups and what they read (KIP-932).
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
+  newDescribedGroup,
+  newShareGroupDescribeResponse,
   shareGroupDescribeRequest,
   shareGroupDescribeResponse,
   type ShareGroupDescribeRequest,
@@ -8,6 +10,7 @@ import {
 } from '@moldau/protocol/generated/share-group-describe.ts';
 import { shareGroupDescribe as guard } from './access/share-guards.ts';
 import { GROUP_OPERATIONS } from './authorized-operations.ts';
+import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
 
 export const shareGroupDescribe = defineApi<ShareGroupDescribeRequest, ShareGroupDescribeResponse>({
@@ -15,8 +18,14 @@ export const shareGroupDescribe = defineApi<ShareGroupDescribeRequest, ShareGrou
   response: shareGroupDescribeResponse,
   guard,
   pieces: { levels: [{ asked: 'groupIds', answered: 'groups', by: [] }], size: 100 },
-  async handle({ groups }, _context, request) {
-    const response = await groups.shareGroupDescribe(request);
+  async handle(services, _context, request) {
+    if (!isGroupProtocolEnabled(services, 'share')) {
+      const errorCode = ErrorCode.UNSUPPORTED_VERSION;
+      return newShareGroupDescribeResponse({
+        groups: request.groupIds.map((groupId) => newDescribedGroup({ groupId, errorCode })),
+      });
+    }
+    const response = await services.groups.shareGroupDescribe(request);
     if (request.includeAuthorizedOperations)
       for (const group of response.groups)
         if (group.errorCode === ErrorCode.NONE) group.authorizedOperations = GROUP_OPERATIONS;

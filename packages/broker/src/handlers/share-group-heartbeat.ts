@@ -7,8 +7,8 @@ import {
   type ShareGroupHeartbeatRequest,
   type ShareGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/share-group-heartbeat.ts';
-import { SHARE_VERSION } from '../image/features.ts';
 import { shareGroupHeartbeat as guard } from './access/share-guards.ts';
+import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
 
 export const shareGroupHeartbeat = defineApi<ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse>({
@@ -16,8 +16,8 @@ export const shareGroupHeartbeat = defineApi<ShareGroupHeartbeatRequest, ShareGr
   response: shareGroupHeartbeatResponse,
   tooLong: newShareGroupHeartbeatResponse,
   guard,
-  handle: ({ groups, metadata }, context, request) =>
-    metadata.image.features.has(SHARE_VERSION)
-      ? groups.shareGroupHeartbeat(request, context)
+  handle: (services, context, request) =>
+    isGroupProtocolEnabled(services, 'share')
+      ? services.groups.shareGroupHeartbeat(request, context)
       : newShareGroupHeartbeatResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION }),
 });

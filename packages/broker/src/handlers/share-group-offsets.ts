@@ -2,31 +2,38 @@
 import {
   alterShareGroupOffsetsRequest,
   alterShareGroupOffsetsResponse,
+  newAlterShareGroupOffsetsResponse,
   type AlterShareGroupOffsetsRequest,
   type AlterShareGroupOffsetsResponse,
 } from '@moldau/protocol/generated/alter-share-group-offsets.ts';
 import {
   deleteShareGroupOffsetsRequest,
   deleteShareGroupOffsetsResponse,
+  newDeleteShareGroupOffsetsResponse,
   type DeleteShareGroupOffsetsRequest,
   type DeleteShareGroupOffsetsResponse,
 } from '@moldau/protocol/generated/delete-share-group-offsets.ts';
 import {
   describeShareGroupOffsetsRequest,
   describeShareGroupOffsetsResponse,
+  newDescribeShareGroupOffsetsResponse,
+  newDescribeShareGroupOffsetsResponseGroup,
   type DescribeShareGroupOffsetsRequest,
   type DescribeShareGroupOffsetsResponse,
 } from '@moldau/protocol/generated/describe-share-group-offsets.ts';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   alterShareGroupOffsets as alterGuard,
   deleteShareGroupOffsets as deleteGuard,
   describeShareGroupOffsets as describeGuard,
 } from './access/share-offset-guards.ts';
 import type { Level } from './in-pieces.ts';
+import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
 
 /** Partitions that are there are asked for one after the other, whatever the size: see `shares-of-broker.ts`. */
 const SIZE = 1000;
+const DISABLED = { errorCode: ErrorCode.UNSUPPORTED_VERSION };
 const TOPIC: Omit<Level, 'answered'> = { asked: 'topics', by: ['topicName'] };
 
 export const describeShareGroupOffsets = defineApi<
@@ -44,7 +51,14 @@ export const describeShareGroupOffsets = defineApi<
     ],
     size: SIZE,
   },
-  handle: ({ groups }, _context, request) => groups.describeShareGroupOffsets(request),
+  handle: (services, _context, request) =>
+    isGroupProtocolEnabled(services, 'share')
+      ? services.groups.describeShareGroupOffsets(request)
+      : newDescribeShareGroupOffsetsResponse({
+          groups: request.groups.map(({ groupId }) =>
+            newDescribeShareGroupOffsetsResponseGroup({ groupId, ...DISABLED }),
+          ),
+        }),
 });
 
 export const alterShareGroupOffsets = defineApi<
@@ -61,7 +75,10 @@ export const alterShareGroupOffsets = defineApi<
     ],
     size: SIZE,
   },
-  handle: ({ groups }, _context, request) => groups.alterShareGroupOffsets(request),
+  handle: (services, _context, request) =>
+    isGroupProtocolEnabled(services, 'share')
+      ? services.groups.alterShareGroupOffsets(request)
+      : newAlterShareGroupOffsetsResponse(DISABLED),
 });
 
 export const deleteShareGroupOffsets = defineApi<
@@ -72,5 +89,8 @@ export const deleteShareGroupOffsets = defineApi<
   response: deleteShareGroupOffsetsResponse,
   guard: deleteGuard,
   pieces: { levels: [{ ...TOPIC, answered: 'responses' }], size: SIZE },
-  handle: ({ groups }, _context, request) => groups.deleteShareGroupOffsets(request),
+  handle: (services, _context, request) =>
+    isGroupProtocolEnabled(services, 'share')
+      ? services.groups.deleteShareGroupOffsets(request)
+      : newDeleteShareGroupOffsetsResponse(DISABLED),
 });

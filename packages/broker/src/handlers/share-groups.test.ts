@@ -162,3 +162,29 @@ test('one kind of group does not become another; a share group is listed, moved 
     // It begins anew, and where a new group does: at the end.
     assert.equal(await beat(client, 'a', 0), 'epoch 3: 0');
   }));
+
+test('reports no start offset until a record arrives, but keeps the start across a restart', () =>
+  simulate({}, async (cluster) => {
+    let client = await cluster.connect();
+    await createTopic(client, 'jobs');
+    await findCoordinator(client, GROUP);
+    await beat(client, 'a', 0);
+    const position = async (): Promise<unknown[]> => {
+      const request = { groups: [{ groupId: GROUP, topics: null }] };
+      const { groups } = await client.request(
+        describeShareGroupOffsetsRequest,
+        describeShareGroupOffsetsResponse,
+        request,
+      );
+      const partition = groups[0]?.topics[0]?.partitions[0];
+      return [partition?.startOffset, partition?.lag];
+    };
+    await (await ShareMember.of(client, 'jobs')).take();
+    assert.deepEqual(await position(), [-1, -1]);
+    await produce(client, 'jobs', batchOf(['a']));
+    assert.deepEqual(await position(), [0, 1]);
+    cluster.processCrash();
+    await cluster.start();
+    client = await cluster.connect();
+    assert.equal(await (await ShareMember.of(client, 'jobs')).take(), 'a x1');
+  }));

@@ -8,9 +8,9 @@ import {
   type StreamsGroupDescribeRequest,
   type StreamsGroupDescribeResponse,
 } from '@moldau/protocol/generated/streams-group-describe.ts';
-import { STREAMS_VERSION } from '../image/features.ts';
 import { streamsGroupDescribe as guard } from './access/streams-guards.ts';
 import { GROUP_OPERATIONS } from './authorized-operations.ts';
+import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
 
 export const streamsGroupDescribe = defineApi<StreamsGroupDescribeRequest, StreamsGroupDescribeResponse>({
@@ -18,14 +18,14 @@ export const streamsGroupDescribe = defineApi<StreamsGroupDescribeRequest, Strea
   response: streamsGroupDescribeResponse,
   guard,
   pieces: { levels: [{ asked: 'groupIds', answered: 'groups', by: [] }], size: 100 },
-  async handle({ groups, metadata }, _context, request) {
-    if (!metadata.image.features.has(STREAMS_VERSION)) {
+  async handle(services, _context, request) {
+    if (!isGroupProtocolEnabled(services, 'streams')) {
       const errorCode = ErrorCode.UNSUPPORTED_VERSION;
       return newStreamsGroupDescribeResponse({
         groups: request.groupIds.map((groupId) => newDescribedGroup({ groupId, errorCode })),
       });
     }
-    const response = await groups.streamsGroupDescribe(request);
+    const response = await services.groups.streamsGroupDescribe(request);
     if (request.includeAuthorizedOperations)
       for (const group of response.groups)
         if (group.errorCode === ErrorCode.NONE) group.authorizedOperations = GROUP_OPERATIONS;

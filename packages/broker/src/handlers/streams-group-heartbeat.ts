@@ -8,8 +8,8 @@ import {
   type StreamsGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
 import { isMissingInternalTopics } from '../coordinator/group/streams/streams-status.ts';
-import { STREAMS_VERSION } from '../image/features.ts';
 import { streamsGroupHeartbeat as guard } from './access/streams-guards.ts';
+import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
 import { makeStreamsTopics } from './streams-internal-topics.ts';
 
@@ -19,7 +19,7 @@ export const streamsGroupHeartbeat = defineApi<StreamsGroupHeartbeatRequest, Str
   tooLong: newStreamsGroupHeartbeatResponse,
   guard,
   async handle(services, context, request) {
-    if (!services.metadata.image.features.has(STREAMS_VERSION))
+    if (!isGroupProtocolEnabled(services, 'streams'))
       return newStreamsGroupHeartbeatResponse({ errorCode: ErrorCode.UNSUPPORTED_VERSION });
     const { response, missing } = await services.groups.streamsGroupHeartbeat(request, context);
     if (missing.length === 0) return response;

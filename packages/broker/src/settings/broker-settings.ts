@@ -79,6 +79,7 @@ export interface BrokerSettings {
   readonly groupMinSessionTimeoutMs: number;
   readonly groupMaxSessionTimeoutMs: number;
   readonly groupMaxSize: number;
+  readonly groupRebalanceProtocols: readonly string[];
   readonly groupMaxGroupsPerPartition: number;
   readonly groupMaxMemberMetadataBytes: number;
   readonly groupMaxPendingMembers: number;
@@ -238,6 +239,7 @@ function typed(values: SettingValues, given: ReadonlyMap<string, string>): Broke
     groupInitialRebalanceDelayMs: values.number('group.initial.rebalance.delay.ms'),
     groupMinSessionTimeoutMs: values.number('group.min.session.timeout.ms'),
     groupMaxSessionTimeoutMs: values.number('group.max.session.timeout.ms'),
+    groupRebalanceProtocols: values.list('group.coordinator.rebalance.protocols'),
     groupMaxSize: values.number('group.max.size'),
     groupMaxGroupsPerPartition: values.number('moldau.group.max.groups.per.partition'),
     groupMaxMemberMetadataBytes: values.number('moldau.group.max.member.metadata.bytes'),
@@ -365,6 +367,10 @@ function checkTogether(values: SettingValues): void {
   values.require(
     number('group.min.session.timeout.ms') <= number('group.max.session.timeout.ms'),
     'group.min.session.timeout.ms must be less than or equal to group.max.session.timeout.ms',
+  );
+  values.require(
+    values.list('group.coordinator.rebalance.protocols').includes('classic'),
+    "group.coordinator.rebalance.protocols must include 'classic'. Disabling the classic protocol is not supported.",
   );
   const queued = number('queued.max.request.bytes');
   values.require(

@@ -102,7 +102,7 @@ function throttledReplicas(notation: string): Check {
   };
 }
 
-const DURATION = /^by_duration:[+-]?P(?!$)(\d+D)?(T(?=\d)(\d+H)?(\d+M)?(\d+(\.\d{1,9})?S)?)?$/i;
+const DURATION = /^by_duration:\+?P(?!$)(\d+D)?(T(?=\d)(\d+H)?(\d+M)?(\d+(\.\d{1,9})?S)?)?$/i;
 
 function shareOffsetReset(value: SettingValue, name: string): ReturnType<Check> {
   const text = value as string;

@@ -24,7 +24,7 @@ export interface AcquiredRange extends OffsetRange {
 
 /** A batch as it lies in the log. */
 export interface ReadBatch extends OffsetRange {
-  /** False: there is nothing in it for members (markers, aborted transactions). */
+  /** False for a batch of an aborted transaction. As in Kafka, markers are delivered and acknowledged as gaps. */
   readonly delivered: boolean;
 }
 

@@ -153,13 +153,35 @@ test('one bad record does not take good ones with it: they come in smaller parts
   assert.deepEqual(givenUp, [`${bad}-${bad} exhausted x5`]);
 });
 
-test('a member that goes gives everything back, and the delivery does not count', () => {
+test('releases the records of a departed member and counts the delivery', () => {
   const scene = new Scene(20);
   scene.take('a', 10);
   scene.take('b', 10);
   scene.state.release('a', ++scene.writes, LIMITS);
   scene.state.settled(scene.writes, true);
-  assert.equal(scene.state.describe(), 'from 0, 0-9 available x0, 10-19 acquired by b x1');
+  assert.equal(scene.state.describe(), 'from 0, 0-9 available x1, 10-19 acquired by b x1');
+});
+
+for (const logBatchSize of [64, 5]) {
+  test(`throttles relative to the first delivery when log batches have ${logBatchSize} records`, () => {
+    const scene = new Scene(64, logBatchSize);
+    scene.limits = { ...LIMITS, deliveryCountLimit: 6 };
+    const deliveries: string[] = [];
+    for (let taken = scene.take('a', 64); taken !== 'nothing'; taken = scene.take('a', 64)) {
+      const [first = 0, last = 0] = taken.split(/[- ]/).map(Number);
+      if (last > first) deliveries.push(taken);
+      scene.say('a', first, last, RELEASE);
+    }
+    assert.equal(
+      deliveries.join(', '),
+      '0-63 x1, 0-63 x2, 0-63 x3, 0-31 x4, 0-15 x5, 16-31 x5, 32-63 x4, 32-47 x5, 48-63 x5',
+    );
+  });
+}
+
+test('ends an acquired range at the first log batch boundary after batchSize records', () => {
+  const scene = new Scene(12, 3);
+  assert.equal(scene.take('a', 12, { batchSize: 4 }), '0-5 x1, 6-11 x1');
 });
 
 test('no more than so many records are in flight', () => {

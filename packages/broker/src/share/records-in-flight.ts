@@ -42,7 +42,8 @@ export class RecordsInFlight {
       if (lastOffset < this.endOffset) continue;
       this.#begin(firstOffset - 1);
       const state = deliveryState === StoredState.AVAILABLE ? available(deliveryCount) : DONE;
-      this.#spans.add({ ...state, firstOffset: this.endOffset, lastOffset });
+      const firstDeliverySize = lastOffset - firstOffset + 1;
+      this.#spans.add({ firstDeliverySize, ...state, firstOffset: this.endOffset, lastOffset });
     }
     this.#dropDone();
   }
@@ -88,40 +89,54 @@ export class RecordsInFlight {
     return earliest;
   }
 
-  /** Gives a member records out of what was read of the log. */
+  /** Locks available records of the given log batches for a member. */
   acquire(acquisition: Acquisition, limits: DeliveryLimits): readonly AcquiredRange[] {
     const acquired = this.#acquire(acquisition, limits);
+    for (const range of acquired) {
+      if (range.deliveryCount > 1) continue;
+      this.#spans.update(range, (span) => ({ ...span, firstDeliverySize: lengthOf(range) }));
+    }
     this.#dropDone();
     return acquired;
   }
 
   #acquire(acquisition: Acquisition, limits: DeliveryLimits): readonly AcquiredRange[] {
-    const { fromOffset, batches, maxRecords, strict } = acquisition;
+    const { fromOffset, batches, maxRecords } = acquisition;
     const acquired: AcquiredRange[] = [];
+    let { strict } = acquisition;
     let left = maxRecords;
     let readTo = fromOffset;
+    /** The delivery count of the records, if this delivery is throttled. */
+    let throttledAt: number | undefined;
     for (const { firstOffset, lastOffset, delivered } of batches) {
       if (left <= 0) break;
-      // What compaction has removed would hold up the start for ever.
+      // Offsets that compaction has removed would otherwise block the start offset forever.
       this.#skip(readTo, firstOffset - 1);
       readTo = lastOffset + 1;
       if (!delivered) {
         this.#skip(firstOffset, lastOffset);
         continue;
       }
-      if (lastOffset >= this.endOffset && this.inFlight < limits.maxRecordLocks)
+      if (throttledAt === undefined && lastOffset >= this.endOffset && this.inFlight < limits.maxRecordLocks)
         this.#begin(strict ? Math.min(lastOffset, this.#lastWithin(firstOffset, left)) : lastOffset);
       for (const span of this.#spans.within(firstOffset, lastOffset).filter(isAvailable)) {
         const throttled = throttledSize(span, limits.deliveryCountLimit);
-        if (left <= 0 || (throttled !== undefined && acquired.length > 0)) return acquired;
-        const size = Math.min(lengthOf(span), throttled ?? Infinity, strict ? left : Infinity);
-        const taken = { firstOffset: span.firstOffset, lastOffset: span.firstOffset + size - 1 };
-        this.#lock(taken, acquisition);
-        tell(acquired, { ...taken, deliveryCount: span.deliveryCount + 1 }, acquisition.batchSize);
+        if (throttled !== undefined && acquired.length === 0) {
+          throttledAt = span.deliveryCount;
+          left = strict ? Math.min(left, throttled) : throttled;
+          strict = true;
+        }
+        // A throttled delivery contains only records with the same delivery count.
+        if (throttledAt !== (throttled === undefined ? undefined : span.deliveryCount)) return acquired;
+        const size = strict ? Math.min(lengthOf(span), left) : lengthOf(span);
+        const range = { firstOffset: span.firstOffset, lastOffset: span.firstOffset + size - 1 };
+        this.#lock(range, acquisition);
+        const batchSize = strict ? Infinity : acquisition.batchSize;
+        appendRange(acquired, { ...range, deliveryCount: span.deliveryCount + 1 }, batchSize);
         left -= size;
-        if (throttled !== undefined) return acquired;
+        if (left <= 0) return acquired;
       }
-      // There are too many in flight to begin the rest.
+      // The in-flight limit prevented acquiring the rest of this batch.
       if (lastOffset >= this.endOffset) break;
     }
     return acquired;
@@ -152,12 +167,12 @@ export class RecordsInFlight {
     return changes;
   }
 
-  /** The member is gone: what it has acquired was not worked on, as far as anyone knows, and the delivery does not count. */
+  /** Releases a departed member's records. The delivery counts, because a record may have crashed the member. */
   release(memberId: string, write: number, limits: DeliveryLimits): StateChange {
     const changes = new Changes(write, limits);
     for (const span of this.#spans.all()) {
       if (span.memberId !== memberId || span.change !== undefined) continue;
-      this.#spans.update(span, (part) => changes.of(part, AcknowledgeType.RELEASE, part.deliveryCount - 1));
+      this.#spans.update(span, (part) => changes.of(part, AcknowledgeType.RELEASE, part.deliveryCount));
     }
     return changes;
   }
@@ -246,7 +261,8 @@ export class RecordsInFlight {
   /** Records up to this one, which nobody had so far. */
   #begin(lastOffset: number): void {
     const firstOffset = this.endOffset;
-    if (lastOffset >= firstOffset) this.#spans.add({ ...available(0), firstOffset, lastOffset });
+    if (lastOffset >= firstOffset)
+      this.#spans.add({ ...available(0), firstDeliverySize: 0, firstOffset, lastOffset });
   }
 
   /** There is nothing for members here. What is acquired stays so: its member will say the same. */
@@ -268,24 +284,25 @@ export class RecordsInFlight {
 }
 
 /**
- * How many records of the span may be delivered together; undefined: all. One bad record fails all that are delivered with it: from half of the limit on
- * they come in ever smaller parts, at last each by itself, so that only the bad one is given up.
+ * How many records may be delivered together, or undefined if there is no limit. One poison record fails
+ * every record delivered with it. From half the delivery limit on, each attempt therefore halves the size of
+ * the first delivery, and the last attempt delivers single records. The numbers are Kafka's.
  */
-function throttledSize(span: Span, limit: number): number | undefined {
-  const { deliveryCount } = span;
+function throttledSize({ deliveryCount, firstDeliverySize }: Span, limit: number): number | undefined {
   const from = Math.max(2, Math.ceil(limit / 2));
   if (deliveryCount < from) return undefined;
   if (deliveryCount >= limit - 1) return 1;
-  return Math.max(1, lengthOf(span) >> (deliveryCount - from + 1));
+  return Math.max(1, Math.floor(firstDeliverySize / 2 ** (deliveryCount - from + 1)));
 }
 
-function tell(acquired: AcquiredRange[], range: AcquiredRange, batchSize: number): void {
+/** Extends the last range until it has `batchSize` records, then starts a new one. */
+function appendRange(acquired: AcquiredRange[], range: AcquiredRange, batchSize: number): void {
   const last = acquired.at(-1);
-  const isOne =
+  const extendsLast =
     last?.deliveryCount === range.deliveryCount &&
     last.lastOffset + 1 === range.firstOffset &&
-    range.lastOffset - last.firstOffset < batchSize;
-  if (isOne) acquired[acquired.length - 1] = { ...last, lastOffset: range.lastOffset };
+    lengthOf(last) < batchSize;
+  if (extendsLast) acquired[acquired.length - 1] = { ...last, lastOffset: range.lastOffset };
   else acquired.push(range);
 }
 

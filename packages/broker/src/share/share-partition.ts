@@ -18,15 +18,16 @@ import type { Partition } from '../partition/partition.ts';
 import type { PartitionWaiter } from '../partition/partition-observer.ts';
 import type { ShareGroupConfig } from '../settings/share-group-config.ts';
 import type { DeadLetters } from './dead-letters.ts';
-import type {
-  AcknowledgedBatch,
-  AcquiredRange,
-  Acquisition,
-  DeliveryLimits,
-  GivenUp,
-  OffsetRange,
-  Refusal,
-  StateChange,
+import {
+  AcknowledgeType,
+  type AcknowledgedBatch,
+  type AcquiredRange,
+  type Acquisition,
+  type DeliveryLimits,
+  type GivenUp,
+  type OffsetRange,
+  type Refusal,
+  type StateChange,
 } from './delivery.ts';
 import { RecordsInFlight } from './records-in-flight.ts';
 import type { ShareStateStore, StateRead } from './share-state-store.ts';
@@ -132,6 +133,12 @@ export class SharePartition implements PartitionWaiter {
   async acknowledge(memberId: string, batches: readonly AcknowledgedBatch[]): Promise<Refusal | undefined> {
     if (this.over)
       return { error: ErrorCode.NOT_LEADER_OR_FOLLOWER, message: 'The share partition is not led here.' };
+    const renews = batches.some(({ acknowledgeTypes }) => acknowledgeTypes.includes(AcknowledgeType.RENEW));
+    if (renews && !this.#options.config().renewsLocks)
+      return {
+        error: ErrorCode.INVALID_RECORD_STATE,
+        message: 'Renewing acquisition locks is not enabled for the group.',
+      };
     const by = { write: this.#nextWrite, renewedUntilMs: this.#lockedUntilMs };
     const change = this.#state.acknowledge(memberId, batches, by, this.#limits);
     if ('error' in change) return change;
@@ -217,7 +224,8 @@ export class SharePartition implements PartitionWaiter {
         leaderEpoch: this.leaderEpoch,
         stateEpoch: this.#stateEpoch,
         startOffset: this.#state.startOffset,
-        deliveryCompleteCount: this.#state.doneCount,
+        // Only storeStart() writes no batches. -1 tells DescribeShareGroupOffsets that nothing was consumed.
+        deliveryCompleteCount: stored.length === 0 ? -1 : this.#state.doneCount,
         stateBatches: stored,
       };
       if (givenUp.length > 0) await deadLetters.write(id, this.partition, givenUp);

@@ -48,6 +48,10 @@ export class ShareSession {
     this.memberId = memberId;
   }
 
+  has(partition: SessionPartition): boolean {
+    return this.partitions.has(keyOf(partition));
+  }
+
   /** It had its turn: others are first the next time. */
   rotate(partition: SessionPartition): void {
     const key = keyOf(partition);

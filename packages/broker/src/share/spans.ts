@@ -4,6 +4,8 @@ import type { OffsetRange } from './delivery.ts';
 export interface Span extends OffsetRange {
   readonly state: 'available' | 'acquired' | 'done';
   readonly deliveryCount: number;
+  /** Size of the range in which these records were first delivered. Throttling is relative to it. */
+  readonly firstDeliverySize: number;
   /** Of an acquired one. */
   readonly memberId: string;
   readonly lockedUntilMs: number;
@@ -21,7 +23,7 @@ const IDLE = { memberId: '', lockedUntilMs: 0, change: undefined } as const;
 
 export const available = (deliveryCount: number) => ({ ...IDLE, state: 'available', deliveryCount }) as const;
 /** How often something was delivered is of no interest any more: so all that is done is alike. */
-export const DONE = { ...IDLE, state: 'done', deliveryCount: 0 } as const;
+export const DONE = { ...IDLE, state: 'done', deliveryCount: 0, firstDeliverySize: 0 } as const;
 
 export const isAvailable = ({ state, change }: Span): boolean =>
   state === 'available' && change === undefined;
@@ -123,6 +125,7 @@ function join(spans: Span[], span: Span): void {
   const isAlike =
     last?.state === span.state &&
     last.deliveryCount === span.deliveryCount &&
+    last.firstDeliverySize === span.firstDeliverySize &&
     last.memberId === span.memberId &&
     last.lockedUntilMs === span.lockedUntilMs &&
     last.change?.write === span.change?.write &&

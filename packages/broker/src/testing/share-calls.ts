@@ -23,6 +23,8 @@ import {
   type ShareFetchRequest,
   type ShareFetchResponse,
 } from '@moldau/protocol/generated/share-fetch.ts';
+import { batchBaseOffset, batchIsControl } from '@moldau/protocol/records/batch-header.ts';
+import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
 import { uuidFromString, uuidToString } from '@moldau/protocol/uuid.ts';
 import { recordsIn } from './batches.ts';
 import { describeTopic } from './calls.ts';
@@ -132,7 +134,14 @@ export function recordsOf({ errorCode, responses }: ShareFetchResponse): string 
   const countOf = (offset: number): number | undefined =>
     data.acquiredRecords.find(({ firstOffset, lastOffset }) => firstOffset <= offset && offset <= lastOffset)
       ?.deliveryCount;
-  return recordsIn(data.records)
+  const bytes = Buffer.concat(data.records === null ? [] : [data.records].flat());
+  const markers = new Set(
+    [...batchPositions(bytes)]
+      .filter((at) => batchIsControl(bytes, at))
+      .map((at) => batchBaseOffset(bytes, at)),
+  );
+  return recordsIn(bytes)
+    .filter(({ offset }) => !markers.has(offset))
     .flatMap(({ offset, value }) => (countOf(offset) === undefined ? [] : [`${value} x${countOf(offset)}`]))
     .join(', ');
 }

@@ -289,8 +289,8 @@ void test('topics by id, in the versions that name them so', async () => {
     ),
     [
       [
-        [true, -1, ErrorCode.UNKNOWN_TOPIC_ID],
         [false, 9, ErrorCode.NONE],
+        [true, -1, ErrorCode.UNKNOWN_TOPIC_ID],
       ],
       [[false, 9, ErrorCode.NONE]],
     ],

@@ -160,10 +160,13 @@ async function fetchGroup(
     });
     if (typeof fetched === 'string')
       return newOffsetFetchResponseGroup({ groupId, errorCode: ErrorCode[fetched] });
-    let next = 0;
-    const answers = topics.map((topic, at) =>
-      known[at] === undefined ? unknownTopicId(topic) : topicOffsets(topic, fetched[next++]),
-    );
+    // Kafka lists topics with unknown ids last.
+    const answers = [
+      ...topics
+        .filter((_, at) => known[at] !== undefined)
+        .map((topic, at) => topicOffsets(topic, fetched[at])),
+      ...topics.filter((_, at) => known[at] === undefined).map(unknownTopicId),
+    ];
     return newOffsetFetchResponseGroup({ groupId, topics: answers });
   } catch (error) {
     const name = unanswered(error);

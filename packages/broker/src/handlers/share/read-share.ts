@@ -18,7 +18,7 @@ export function* batchesOf(
   for (const buffer of buffers) {
     for (let at = 0; at < buffer.length; at += batchSizeInBytes(buffer, at)) {
       const firstOffset = batchBaseOffset(buffer, at);
-      const delivered = !batchIsControl(buffer, at) && !isAborted(buffer, at, firstOffset, aborted);
+      const delivered = batchIsControl(buffer, at) || !isAborted(buffer, at, firstOffset, aborted);
       yield { firstOffset, lastOffset: batchLastOffset(buffer, at), delivered };
     }
   }

@@ -50,7 +50,6 @@ const ROWS: readonly Row[] = [
   ['group.coordinator.append.linger.ms', 'INT', '-1', '[-1,...]'],
   ['group.coordinator.background.threads', 'INT', '2', '[1,...]'],
   ['group.coordinator.cached.buffer.max.bytes', 'INT', '1048588', '[524288,...]', 'cluster-wide'],
-  ['group.coordinator.rebalance.protocols', 'LIST', 'classic,consumer,streams', '[consumer, classic, share, streams]'],
   ['group.coordinator.threads', 'INT', '4', '[1,...]'],
   ['group.share.assignors', 'LIST', 'simple'],
   ['group.share.initialize.retry.interval.ms', 'INT', '30000', '[1,...]', '', 'internal'],

@@ -13,6 +13,16 @@ export const HONOURED_CONSUMER_SETTINGS: readonly SettingDefinition[] = [
     documentation: 'The shortest time, in ms, between two assignments of a consumer group (KIP-848).',
   },
   {
+    name: 'group.coordinator.rebalance.protocols',
+    type: 'LIST',
+    default: 'classic,consumer,streams',
+    valid: '[consumer, classic, share, streams]',
+    honoured: true,
+    dynamic: 'read-only',
+    documentation:
+      'The enabled group protocols. classic is required. share has no effect, because the share.version feature controls share groups.',
+  },
+  {
     name: 'group.consumer.assignors',
     type: 'LIST',
     default: 'uniform,range',

@@ -38,11 +38,12 @@ export function classicJoin(
     return failed('GROUP_MAX_SIZE_REACHED');
   const [protocol] = request.protocols;
   const subscription = protocol === undefined ? undefined : readSubscription(protocol.metadata);
-  if (protocol === undefined || subscription === undefined || !supports(transition, request))
-    return failed('INCONSISTENT_GROUP_PROTOCOL');
+  if (protocol === undefined || !supports(transition, request)) return failed('INCONSISTENT_GROUP_PROTOCOL');
   const isStatic = request.groupInstanceId !== null;
   if (isUnknown && !isStatic && request.apiVersion >= MEMBER_ID_REQUIRED_VERSION)
     return { error: 'MEMBER_ID_REQUIRED', memberId };
+  // As in Kafka, the subscription is validated only once the member has an id.
+  if (subscription === undefined) return failed('INCONSISTENT_GROUP_PROTOCOL');
   const member = joiningMember(transition, request.groupInstanceId, memberId, isUnknown);
   if (isRefusal(member)) return failed(member.error);
   const updated: ConsumerMember = {

@@ -81,13 +81,27 @@ export function heartbeat(
   return {
     memberId: moved.memberId,
     memberEpoch: moved.memberEpoch,
-    // Whoever is to be given more comes again soon.
+    // A member whose assignment is about to change heartbeats sooner.
     heartbeatIntervalMs:
-      isReconciledTo(moved, transition.epochs.groupEpoch) && !isUnmatched
+      (isReconciledTo(moved, transition.epochs.groupEpoch) && !isUnmatched) ||
+      awaitsClassicMember(transition, moved)
         ? heartbeatIntervalMs
         : Math.ceil(heartbeatIntervalMs / HURRY),
     assigned: isFull(request) || !sameOwned(member.assigned, moved.assigned) ? moved.assigned : undefined,
   };
+}
+
+/**
+ * Whether the member waits for a partition of a classic member. The coordinator cannot shorten a classic
+ * member's heartbeat interval, so an online migration runs at Kafka's pace.
+ */
+function awaitsClassicMember(transition: ConsumerTransition, { memberId, state }: ConsumerMember): boolean {
+  if (state !== 'UNRELEASED') return false;
+  for (const [topicId, partition] of eachPartition(transition.target(memberId))) {
+    const owner = transition.ownerOf(topicId, partition);
+    if (owner !== undefined && transition.member(owner)?.classic !== undefined) return true;
+  }
+  return false;
 }
 
 /** A member that says all of itself has joined, or has lost an answer, and is told all. */
@@ -188,7 +202,10 @@ export function subscribe(
   const patternChanged = patternOf(before) !== patternOf(member);
   if (patternChanged) forgetPattern(transition, patternOf(before));
   const matchesChanged = applyPatterns(transition, matched);
-  const changed = patternChanged || !sameTopics(before.subscribedTopics, member.subscribedTopics);
+  // As in Kafka, a first pattern changes the subscription only once it matches a topic.
+  const matchesNothing = (transition.pattern(patternOf(member) ?? '')?.topics.length ?? 0) === 0;
+  const patternCounts = patternChanged && !(patternOf(before) === undefined && matchesNothing);
+  const changed = patternCounts || !sameTopics(before.subscribedTopics, member.subscribedTopics);
   if (changed || matchesChanged) transition.bumpEpoch(metadataHash(transition));
   else if (topicsChanged) {
     const hash = metadataHash(transition);

@@ -89,3 +89,13 @@ test('the expression is forgotten with its last member, and known after a restar
   const joined = await beat(world, joining('ord.*'));
   assert.deepEqual(topicsOf(world, joined), ['orders']);
 });
+
+test('does not bump the epoch for a pattern until it matches a topic', async () => {
+  const world = await CoordinatorWorld.start();
+  assert.equal((await beat(world, joining('later.*'))).memberEpoch, 1);
+  await world.restart();
+  world.topics.set('later', { id: 'AAAAAAAAAAAAAAAAAAAAAw', partitions: 1 });
+  await world.advance(11_000);
+  const response = await beat(world, { memberEpoch: 1, topicPartitions: [] });
+  assert.deepEqual([response.memberEpoch, topicsOf(world, response)], [2, ['later']]);
+});

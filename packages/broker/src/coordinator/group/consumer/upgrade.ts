@@ -50,7 +50,8 @@ function convertMembers(transition: ConsumerTransition, classic: ClassicGroup): 
     const assignment = readAssignment(member.assignment);
     if (subscription === undefined || assignment === undefined)
       return 'the embedded consumer protocol is malformed';
-    if ((assignment.userData?.byteLength ?? 0) > 0) return 'an unsupported custom assignor is in use';
+    if ((assignment.userData?.byteLength ?? 0) > 0)
+      return 'an unsupported custom assignor is in use. Please refer to the documentation or switch to a default assignor before re-attempting the upgrade';
     const target = byTopicId(transition.topics, assignment.assignedPartitions);
     converted.push({
       target,

@@ -99,12 +99,15 @@ async function describePartition(
     states.summarize(id),
     states.endOffsetOf(id.topicId, id.partition),
   ]);
-  const isKnown = end !== undefined && startOffset >= 0 && deliveryCompleteCount >= 0;
+  // Kafka stores no start offset before the first acknowledgement, and reports -1. We store it at the first
+  // fetch, so that a restart skips no records. We report it once there is lag that an operator should see.
+  const isUnused = deliveryCompleteCount < 0 && end !== undefined && end <= startOffset;
+  const isKnown = end !== undefined && startOffset >= 0 && !isUnused;
   return newDescribeShareGroupOffsetsResponsePartition({
     partitionIndex: id.partition,
-    startOffset,
+    startOffset: isUnused ? -1 : startOffset,
     leaderEpoch,
-    lag: isKnown ? Math.max(0, end - startOffset - deliveryCompleteCount) : -1,
+    lag: isKnown ? Math.max(0, end - startOffset - Math.max(0, deliveryCompleteCount)) : -1,
     errorCode,
   });
 }

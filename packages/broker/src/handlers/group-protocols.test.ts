@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict';
+import test from 'node:test';
+import { errorName } from '@moldau/protocol';
+import {
+  consumerGroupHeartbeatRequest,
+  consumerGroupHeartbeatResponse,
+} from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
+import {
+  deleteShareGroupOffsetsRequest,
+  deleteShareGroupOffsetsResponse,
+} from '@moldau/protocol/generated/delete-share-group-offsets.ts';
+import {
+  shareGroupDescribeRequest,
+  shareGroupDescribeResponse,
+} from '@moldau/protocol/generated/share-group-describe.ts';
+import {
+  streamsGroupHeartbeatRequest,
+  streamsGroupHeartbeatResponse,
+} from '@moldau/protocol/generated/streams-group-heartbeat.ts';
+import { updateFeaturesRequest, updateFeaturesResponse } from '@moldau/protocol/generated/update-features.ts';
+import { UpgradeType } from '../metadata/update-features.ts';
+import { brokerSettingsFrom } from '../settings/broker-settings.ts';
+import { ask } from '../testing/ask.ts';
+import { createTopic } from '../testing/calls.ts';
+import { ShareMember } from '../testing/share-calls.ts';
+import { simulate } from '../testing/simulated-cluster.ts';
+
+const PROTOCOLS = 'group.coordinator.rebalance.protocols';
+const MEMBER = { groupId: 'g', memberId: 'm', memberEpoch: 1 };
+
+function assertUnsupported(...responses: readonly ({ readonly errorCode: number } | undefined)[]): void {
+  for (const response of responses) assert.equal(errorName(response?.errorCode ?? 0), 'UNSUPPORTED_VERSION');
+}
+
+test('returns UNSUPPORTED_VERSION for protocols that the broker config omits', () =>
+  simulate({ settings: [`${PROTOCOLS}=classic`] }, async (cluster) => {
+    const client = await cluster.connect();
+    assertUnsupported(
+      await ask(client, consumerGroupHeartbeatRequest, consumerGroupHeartbeatResponse, MEMBER),
+      await ask(client, streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse, MEMBER),
+    );
+  }));
+
+test('rejects a config that disables the classic protocol', () => {
+  assert.match(brokerSettingsFrom('', [`${PROTOCOLS}=consumer`]).problems.join(), /must include 'classic'/);
+});
+
+test('returns UNSUPPORTED_VERSION for the share APIs when share.version is 0', () =>
+  simulate({}, async (cluster) => {
+    const client = await cluster.connect();
+    await createTopic(client, 'jobs');
+    await ask(client, updateFeaturesRequest, updateFeaturesResponse, {
+      featureUpdates: [
+        { feature: 'share.version', maxVersionLevel: 0, upgradeType: UpgradeType.SAFE_DOWNGRADE },
+      ],
+    });
+    const member = await ShareMember.of(client, 'jobs');
+    assertUnsupported(
+      await member.fetch(),
+      await member.acknowledge([]),
+      (await ask(client, shareGroupDescribeRequest, shareGroupDescribeResponse, { groupIds: ['g'] }))
+        .groups[0],
+      await ask(client, deleteShareGroupOffsetsRequest, deleteShareGroupOffsetsResponse, { groupId: 'g' }),
+    );
+  }));
