@@ -43,6 +43,7 @@ const brokerModules = [
   'image', // the metadata as data: everyone reads it, the settings too
   'log',
   'database', // PostgreSQL, for the cluster engine
+  'time', // the clocks that deletion may trust
   'telemetry',
   'fairness', // how the event loop and the memory are shared between clients
 ];

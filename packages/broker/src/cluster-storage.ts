@@ -3,13 +3,15 @@
 // Imported when a cluster is asked for, so that the embedded engine starts without any of it.
 import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
 import { openDataFolder } from './data-folder.ts';
-import { openPostgres } from './database/postgres-database.ts';
+import { checkPostgresConnections, openPostgres } from './database/postgres-database.ts';
 import { migrate } from './database/migrate.ts';
 import { EffectiveSettings } from './settings/effective-settings.ts';
 import { probeObjectStore } from './log/cluster/object-store-probe.ts';
 import { openSharedLogStore } from './log/cluster/shared-log-store.ts';
 import { checkStoreIdentity, hasStore } from './log/cluster/store-identity.ts';
+import { serveHealthRequests } from './metadata/postgres/health-requests.ts';
 import { openCluster } from './metadata/postgres/open-cluster.ts';
+import { startServerMonitor, warnOfConnectionLimit } from './metadata/postgres/server-monitor.ts';
 import type { OpenStorage, Storage, StorageOptions } from './storage.ts';
 import { warnOfTakenBucket } from './taken-bucket.ts';
 import { Undo } from './undo.ts';
@@ -35,13 +37,18 @@ export const clusterStorage =
     open(place, options);
 
 async function open(place: ClusterPlace, options: StorageOptions): Promise<Storage> {
-  const { clock, random, disk, settings, logger, onFatal } = options;
+  const { random, disk, settings, logger, onFatal } = options;
   const undo = new Undo(logger);
   return undo.ifFails(async () => {
     const folder = await openDataFolder(disk, options.folder, true);
     undo.push(() => folder.release());
-    const database = await waitForService(options, () => openPostgres({ url: place.postgres, clock }));
+    const postgres = { url: place.postgres, clock: options.clock };
+    const connectionLimit = await waitForService(options, () => checkPostgresConnections(postgres));
+    const database = await waitForService(options, () => openPostgres(postgres));
     undo.push(() => database.close());
+    const monitor = await startServerMonitor({ ...options, database, limits: settings.clockJump });
+    undo.push(async () => monitor.close());
+    const { clock } = monitor;
     await migrate(database);
     const { bucket, endpoint } = place;
     const isInUse = await hasStore(database);
@@ -67,6 +74,7 @@ async function open(place: ClusterPlace, options: StorageOptions): Promise<Stora
       onFatal,
     });
     undo.push(() => cluster.close());
+    await warnOfConnectionLimit(database, connectionLimit, logger);
     const now = new EffectiveSettings(settings, () => cluster.metadata.image, cluster.brokerIds[0]!);
     const logs = await openSharedLogStore({
       database,
@@ -79,7 +87,15 @@ async function open(place: ClusterPlace, options: StorageOptions): Promise<Stora
       onFatal,
     });
     undo.push(() => logs.close());
+    const stopHealthRequests = serveHealthRequests({
+      database,
+      clock,
+      session: () => cluster.members.id,
+      check: async () => ((await logs.checkHealth?.()) ?? []).map(({ message }) => message),
+    });
+    undo.push(async () => stopHealthRequests());
     return {
+      clock,
       metadata: cluster.metadata,
       logs,
       shared: logs,

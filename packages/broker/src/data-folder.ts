@@ -2,6 +2,7 @@
 //
 //   <data>/.lock        held while a broker runs
 //   <data>/moldau.json  { "format": 1 }; written when the folder is first used
+//   <data>/clock.json   the wall clock at the last checkpoint (time/local-clock.ts)
 //   <data>/metadata/    the metadata log
 //   <data>/logs/        the partitions and the write-ahead log
 //   <data>/adopting/    what an adoption has copied so far (adopt/adopt.ts); of one that did not end it is removed by whoever takes the folder next

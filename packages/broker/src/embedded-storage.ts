@@ -7,6 +7,7 @@ import { newCluster } from './metadata/new-cluster.ts';
 import { MetadataError, type MetadataStore } from './metadata/metadata-store.ts';
 import { EffectiveSettings } from './settings/effective-settings.ts';
 import type { OpenStorage, Storage, StorageOptions } from './storage.ts';
+import { openLocalClock } from './time/local-clock.ts';
 import { Undo } from './undo.ts';
 
 /**
@@ -19,7 +20,7 @@ export const embeddedStorage =
     open(options, durability);
 
 async function open(options: StorageOptions, durability: 'fsync' | 'os'): Promise<Storage> {
-  const { clock, disk, settings, logger, onFatal } = options;
+  const { disk, settings, logger, onFatal } = options;
   const undo = new Undo(logger);
   return undo.ifFails(async () => {
     const folder = await openDataFolder(disk, options.folder);
@@ -32,6 +33,13 @@ async function open(options: StorageOptions, durability: 'fsync' | 'os'): Promis
       snapshotAfterBytes: settings.metadataSnapshotAfterBytes,
     });
     undo.push(() => metadata.close());
+    const localClock = await openLocalClock({
+      ...options,
+      directory: options.folder,
+      limits: settings.clockJump,
+    });
+    undo.push(() => localClock.close());
+    const { clock } = localClock;
     const now = new EffectiveSettings(settings, () => metadata.image, settings.nodeId);
     const logs = await openLocalLogStore({
       disk,
@@ -48,6 +56,7 @@ async function open(options: StorageOptions, durability: 'fsync' | 'os'): Promis
     });
     undo.push(() => logs.close());
     return {
+      clock,
       metadata,
       logs,
       shared: undefined,
@@ -57,7 +66,7 @@ async function open(options: StorageOptions, durability: 'fsync' | 'os'): Promis
       join: (brokers) => beginRun(options, metadata, brokers),
       onSilence: () => {},
       holdsLease: () => true,
-      ready: async () => {},
+      ready: () => localClock.startSaving(),
       leave: async () => {},
       close: () => undo.run(),
     };

@@ -8,7 +8,9 @@ import type { Address, Clock, Disk, Network, Random } from '@moldau/runtime';
 import { addressOfPeer, boundTo, fromInside, ofBroker, registeredBrokers } from './broker-addresses.ts';
 import { Broker } from './broker.ts';
 import { CoordinatorPlacement } from './coordinator-placement.ts';
+import { logLeaderChanges } from './metadata/leader-change-log.ts';
 import type { MetadataStore } from './metadata/metadata-store.ts';
+import { ReplicaHealer } from './metadata/replica-healer.ts';
 import { embeddedStorage } from './embedded-storage.ts';
 import type { openListenersTls } from './listener-tls.ts';
 import type { OpenStorage, Storage } from './storage.ts';
@@ -82,15 +84,17 @@ export interface RunningBrokers {
  * Starts `brokers` brokers over one data folder. Resolves when all of them answer.
  * @throws DataFolderError, MetadataError, LogError, DiskError, or the reason why a port cannot be had; nothing runs then
  */
-export async function startBrokers(options: StartOptions): Promise<RunningBrokers> {
-  const { runtime, settings, logger } = options;
+export async function startBrokers(given: StartOptions): Promise<RunningBrokers> {
+  const { settings, logger } = given;
   const undo = new Undo(logger);
-  const shares = openFileShares(runtime.openFiles, options.brokers);
+  const shares = openFileShares(given.runtime.openFiles, given.brokers);
   return undo.ifFails(async () => {
-    const open = options.storage ?? embeddedStorage(options.durability);
-    const storage = await open({ ...runtime, ...options, maxOpenFiles: shares.segments });
+    const open = given.storage ?? embeddedStorage(given.durability);
+    const storage = await open({ ...given.runtime, ...given, maxOpenFiles: shares.segments });
     undo.push(() => storage.close());
     const { metadata, logs } = storage;
+    const runtime = { ...given.runtime, clock: storage.clock };
+    const options = { ...given, runtime };
     const turns = new Turns(runtime.clock);
     const atOnceBytes = runtime.threads === false ? Infinity : undefined;
     const decompression = new Decompression(atOnceBytes);
@@ -129,6 +133,8 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     const inside = settings.listeners.indexOf(settings.peerListener);
     for (const [i, broker] of brokers.entries())
       reached.set(broker.id, fromInside(listeners[i]![inside] as Address));
+    const stopLeaderLog = logLeaderChanges(metadata, storage.brokerIds, logger);
+    undo.push(async () => stopLeaderLog());
     await storage.join(registeredBrokers(settings, brokers, listeners));
     await partitions.start();
     const placement = new CoordinatorPlacement(brokers, metadata, partitions, runtime.clock, logger);
@@ -140,6 +146,13 @@ export async function startBrokers(options: StartOptions): Promise<RunningBroker
     // First of all: whoever asks from then on is told who leads instead.
     undo.push(() => storage.leave().then(() => partitions.settled()));
     await storage.ready();
+    const healer = new ReplicaHealer({
+      metadata,
+      clock: runtime.clock,
+      logger,
+      delayMs: settings.replicaReplaceDelayMs,
+    });
+    undo.push(async () => healer.close());
     await partitions.settled();
     return { addresses, brokers, clientMetrics: telemetry.metrics, stop: () => undo.run() };
   });

@@ -9,6 +9,8 @@ import type { BrokerSettings } from './settings/broker-settings.ts';
 import type { Logger } from './telemetry/logger.ts';
 
 export interface Storage {
+  /** The clock for everything above the storage: PostgreSQL's in a cluster, and guarded against jumps. */
+  readonly clock: Clock;
   readonly metadata: MetadataStore;
   readonly logs: LogStore;
   /** The same logs, where other processes have their part of them. */

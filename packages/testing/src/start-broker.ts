@@ -57,6 +57,8 @@ const TEST_SETTINGS: Readonly<Record<string, string | number | boolean>> = {
   'transaction.state.log.num.partitions': 4,
   'connections.max.idle.ms': -1,
   'log.retention.check.interval.ms': 10_000,
+  // A test that advances the clock while the broker is stopped expects data to expire after the restart.
+  'moldau.clock.jump.delay.ms': 0,
 };
 
 /** One run of the cluster, from start to end. */

@@ -37,6 +37,8 @@ export interface Reply {
 export interface DecisionContext {
   /** Wall-clock time in milliseconds since 1970, for what is stored. */
   readonly nowMs: number;
+  /** Subtract this from `nowMs` to decide what has expired (`Clock.expiryLagMs`). Default 0. */
+  readonly expiryLagMs?: number | undefined;
   /** Milliseconds that never go back, for deadlines. */
   readonly monotonicMs: number;
   readonly random: Random;
@@ -242,7 +244,13 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
 
   #context(reply: ReplyId): DecisionContext {
     const { clock, random } = this.#options;
-    return { nowMs: clock.now(), monotonicMs: clock.monotonic(), random, reply };
+    return {
+      nowMs: clock.now(),
+      expiryLagMs: clock.expiryLagMs?.(),
+      monotonicMs: clock.monotonic(),
+      random,
+      reply,
+    };
   }
 
   #enact(decision: Decision<Change>, cause: ReplyId): void {

@@ -39,6 +39,14 @@ const OLDER = {
   name: '',
   text: `select string_agg(distinct host, ', ') as hosts from sessions where schema_version < $1 and lease_end > clock_timestamp()`,
 };
+/** A session begins under the same lock (metadata/postgres/sessions.ts). */
+const BLOCK_NEW_SESSIONS = { name: '', text: 'lock table broker_ids in share row exclusive mode' };
+/** An expired lease can still be renewed, so every session counts. */
+const RAISE_NEEDS = {
+  name: '',
+  text: `update migrations set needs = $1 where version = $1
+    and not exists (select from sessions where schema_version < $1) returning version`,
+};
 const NOTE = { name: '', text: 'insert into migrations (version, name, needs) values ($1, $2, $3)' };
 
 /** @throws DatabaseError (rejects) `REFUSED` when programs of this version cannot work on the tables, or may not make them */
@@ -54,6 +62,21 @@ export function migrate(database: Database, steps: readonly Migration[] = MIGRAT
       if (step.needs > Math.max(1, made.needs)) await refuseWithOlder(queries, step);
       await make(queries, step);
     }
+  });
+}
+
+/**
+ * Completes a rolling upgrade: once no process older than `version` has a session, none can start again.
+ *
+ * @returns whether data may now be written in a format that only `version` and later can read
+ * @throws DatabaseError (rejects)
+ */
+export async function lockOutOlder(database: Database, version: number): Promise<boolean> {
+  const [made] = await database.query<{ needs: number }>(MADE);
+  if (made!.needs >= version) return true;
+  return database.transaction(async (queries) => {
+    await queries.query(BLOCK_NEW_SESSIONS);
+    return (await queries.query(RAISE_NEEDS, [version])).length > 0;
   });
 }
 

@@ -2,6 +2,7 @@
 //
 // Must stay true: an answer counts only when the server has committed and, where it has a synchronous standby, that standby has it. Somebody who cancels the
 // waiting for the standby makes the server answer as if it had; it says so in a notice, and the answer is `UNKNOWN` here.
+import type { Clock } from '@moldau/runtime';
 import { Client, types, type CustomTypesConfig, type QueryResult } from 'pg';
 import { encodeByteArrays } from './byte-arrays.ts';
 import type { Connection } from './connection.ts';
@@ -11,6 +12,7 @@ import { connectionError, sqlStateOf, statementError } from './postgres-error.ts
 
 export interface ConnectionSettings {
   readonly schema: string;
+  readonly clock: Clock;
   /** For a connection to be made. */
   readonly connectMs: number;
   /** For a statement, by the server's clock; a second more by ours. */
@@ -22,12 +24,23 @@ const IDLE_IN_TRANSACTION_MS = 3000;
 const ANSWER_MS = 1000;
 const KEEP_ALIVE_AFTER_MS = 10_000;
 
+/**
+ * Pins synchronous_commit for the session, so that a config reload cannot weaken it. `remote_apply` is the
+ * only value that is stronger than `on`. `reset_val` is what the server, database or role asks for.
+ */
+const PIN = `set_config('synchronous_commit', (
+  select case reset_val when 'remote_apply' then reset_val else 'on' end
+  from pg_settings where name = 'synchronous_commit'), false)`;
+const REPIN = { name: '', text: `select ${PIN}` };
+/** A session follows a server that was switched to `remote_apply` within this time. */
+const REPIN_MS = 10_000;
+
 const BEGIN_SESSION = {
   name: '',
   text: `select set_config('search_path', $1, false), set_config('statement_timeout', $2, false),
     set_config('idle_in_transaction_session_timeout', $3, false),
     set_config('default_transaction_isolation', 'read committed', false),
-    set_config('bytea_output', 'hex', false), pg_is_in_recovery() as standby`,
+    set_config('bytea_output', 'hex', false), ${PIN}, pg_is_in_recovery() as standby`,
 };
 const COMMIT = { name: '', text: 'commit' };
 /** What the server's backend says when it stops to wait for a synchronous standby. Its words are translated, this is not. */
@@ -69,7 +82,7 @@ async function connectTo(
     query_timeout: settings.statementMs + ANSWER_MS,
     types: PARSERS,
   });
-  const connection = new PostgresConnection(name, client);
+  const connection = new PostgresConnection(name, client, settings.clock, ordered);
   try {
     await client.connect();
     const [session] = await connection.query<{ standby: boolean }>(BEGIN_SESSION, [
@@ -93,11 +106,17 @@ async function connectTo(
 class PostgresConnection implements Connection {
   readonly #database: string;
   readonly #client: Client;
+  readonly #clock: Clock;
+  readonly #pipelined: boolean;
+  #pinnedAtMs: number;
   readonly #whenEnded: (() => void)[] = [];
   #ended = false;
   #standbyLeftOut = false;
 
-  constructor(database: string, client: Client) {
+  constructor(database: string, client: Client, clock: Clock, pipelined: boolean) {
+    this.#clock = clock;
+    this.#pipelined = pipelined;
+    this.#pinnedAtMs = clock.monotonic();
     this.#database = database;
     this.#client = client;
     // Whoever has asked for something gets the error, too.
@@ -116,6 +135,14 @@ class PostgresConnection implements Connection {
     statement: Statement,
     values: readonly Value[] = [],
   ): Promise<readonly Row[]> {
+    if (this.#clock.monotonic() - this.#pinnedAtMs >= REPIN_MS) {
+      this.#pinnedAtMs = this.#clock.monotonic();
+      const repinned = this.#run(REPIN, []);
+      // Waiting on a pipelined connection would let later statements overtake this one. A failure leaves
+      // the previous pin in place.
+      if (this.#pipelined) repinned.catch(() => {});
+      else await repinned;
+    }
     const result = await this.#run(statement, values);
     // Of several statements there are several results, which nobody asks for.
     return Array.isArray(result) ? [] : (result.rows as Row[]);

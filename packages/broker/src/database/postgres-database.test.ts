@@ -56,6 +56,27 @@ describe('PostgreSQL as a database', { skip: real.missing }, () => {
     });
   });
 
+  it('pins synchronous_commit against weaker values, and follows a stronger one', async () => {
+    const admin = await open();
+    const show = one(
+      `select current_setting('synchronous_commit') as value, source from pg_settings where name = 'synchronous_commit'`,
+    );
+    const name = real.url.split('/').at(-1);
+    for (const [server, pinned] of [
+      ['off', 'on'],
+      ['local', 'on'],
+      ['remote_write', 'on'],
+      ['remote_apply', 'remote_apply'],
+    ]) {
+      await admin.query(one(`alter database ${name} set synchronous_commit = ${server}`));
+      const database = await open();
+      // A value from the session is not overridden by a reload.
+      for (const queries of [database, database.ordered()])
+        assert.deepEqual(await queries.query(show), [{ value: pinned, source: 'session' }]);
+    }
+    await admin.query(one(`alter database ${name} reset synchronous_commit`));
+  });
+
   it('does all of a transaction or nothing, and again when others came in between', async () => {
     const database = await open();
     const insert = { name: 'insert', text: 'insert into t (id) values ($1)' };

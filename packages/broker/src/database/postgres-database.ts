@@ -3,6 +3,7 @@
 // The libraries are loaded when a database is opened, so that a broker without one neither waits for them nor has them in memory.
 import type { Clock } from '@moldau/runtime';
 import { Bell } from './bell.ts';
+import { checkConnections, type ConnectionLimit } from './connection-check.ts';
 import { ConnectionPool } from './connection-pool.ts';
 import type { Connect, Connection } from './connection.ts';
 import {
@@ -31,12 +32,27 @@ export interface PostgresOptions {
 const SCHEMA = /^[a-z][a-z0-9_]{0,62}$/;
 /** Others can only come in between so often before something is wrong. */
 const ATTEMPTS = 10;
+const STATEMENT_MS = 8000;
 const BEGIN = { name: '', text: 'begin' };
 const ROLLBACK = { name: '', text: 'rollback' };
 
 /** Connects once, to find out whether that works. @throws DatabaseError (rejects) */
 export async function openPostgres(options: PostgresOptions): Promise<Database> {
-  const { url, clock, schema = 'moldau', connections = 5, connectMs = 3000, statementMs = 8000 } = options;
+  const { clock, connections = 5, statementMs = STATEMENT_MS } = options;
+  const { name, connect } = await createConnector(options);
+  const pool = new ConnectionPool(clock, connect, { connections, waitMs: statementMs });
+  await pool.use(async () => undefined);
+  return new PostgresDatabase(name, clock, connect, pool);
+}
+
+/** Runs the checks of connection-check.ts. Call it before `openPostgres`. @throws DatabaseError (rejects) */
+export async function checkPostgresConnections(options: PostgresOptions): Promise<ConnectionLimit> {
+  const { name, connect } = await createConnector(options);
+  return checkConnections(name, connect);
+}
+
+async function createConnector(options: PostgresOptions): Promise<{ name: string; connect: Connect }> {
+  const { url, clock, schema = 'moldau', connectMs = 3000, statementMs = STATEMENT_MS } = options;
   if (!SCHEMA.test(schema)) {
     throw new DatabaseError(
       'REFUSED',
@@ -46,11 +62,9 @@ export async function openPostgres(options: PostgresOptions): Promise<Database> 
   const { postgresAddresses } = await import('./postgres-address.ts');
   const { connectPostgres } = await import('./postgres-connection.ts');
   const addresses = await postgresAddresses(url);
-  const settings = { schema, connectMs, statementMs };
+  const settings = { schema, clock, connectMs, statementMs };
   const connect: Connect = (ordered) => connectPostgres(addresses, settings, ordered);
-  const pool = new ConnectionPool(clock, connect, { connections, waitMs: statementMs });
-  await pool.use(async () => undefined);
-  return new PostgresDatabase(addresses.map(({ name }) => name).join(','), clock, connect, pool);
+  return { name: addresses.map(({ name }) => name).join(','), connect };
 }
 
 class PostgresDatabase implements Database {

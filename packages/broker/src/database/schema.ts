@@ -30,6 +30,9 @@ export interface Migration {
   readonly sql: string;
 }
 
+/** From this version on, processes serve health requests and can read bound checksums. */
+export const HEALTH_VERSION = 9;
+
 export const MIGRATIONS: readonly Migration[] = [
   {
     version: 1,
@@ -214,6 +217,18 @@ export const MIGRATIONS: readonly Migration[] = [
     sql: `
       -- How many partitions the process had not open when it renewed its lease, and a few of them.
       alter table sessions add column unopened integer, add column unopened_names text[];
+    `,
+  },
+  {
+    version: HEALTH_VERSION,
+    name: 'health requests, and checksums that are bound to their object',
+    // Raised to this version before the first bound checksum is written (`lockOutOlder` in migrate.ts).
+    needs: 6,
+    sql: `
+      alter table sessions
+        add column health_requested bigint not null default 0,
+        add column health_answered  bigint not null default 0,
+        add column health_problems  text[];
     `,
   },
 ];

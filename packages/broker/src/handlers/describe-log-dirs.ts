@@ -37,7 +37,11 @@ export const describeLogDirs = defineApi<DescribeLogDirsRequest, DescribeLogDirs
             totalBytes: space.total,
             usableBytes: space.free,
           });
-    return newDescribeLogDirsResponse({ results: [result] });
+    // An offline log directory is how Kafka reports failed storage, so existing tools show these.
+    const failed = ((await services.logs.checkHealth?.()) ?? []).map(({ location }) =>
+      newDescribeLogDirsResult({ logDir: location, errorCode: ErrorCode.KAFKA_STORAGE_ERROR }),
+    );
+    return newDescribeLogDirsResponse({ results: [result, ...failed] });
   },
 });
 

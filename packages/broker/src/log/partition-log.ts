@@ -215,6 +215,8 @@ export interface LogStore {
   stored(): Promise<readonly PartitionId[]>;
   /** Bytes free and in all on the disk behind the store. */
   space(): Promise<{ readonly free: number; readonly total: number }>;
+  /** Tests the write and read paths to remote storage. Never rejects. Local storage has no such method. */
+  checkHealth?(): Promise<readonly StorageProblem[]>;
   /** True while appends come faster than they can be stored: producers should be held back. Appends are still taken. */
   readonly pressure: boolean;
   /** Calls `listener` when `pressure` changes; returns what ends that. */
@@ -232,6 +234,12 @@ export interface SharedLogStore extends LogStore {
   release(id: PartitionId): Promise<void>;
   /** For reading what others lead. */
   readonly followed: FollowedLogs;
+}
+
+export interface StorageProblem {
+  /** Names the database, the bucket or an object, without credentials. */
+  readonly location: string;
+  readonly message: string;
 }
 
 /** Logs that are only read here: what other processes commit is replayed to their observers when `catchUp` is called. */

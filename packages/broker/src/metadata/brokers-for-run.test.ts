@@ -83,6 +83,7 @@ describe('the brokers of a run', () => {
                   after.isr.every((id) => after.replicas.includes(id)),
               );
               const was = before[index] as PartitionImage;
+              assert.equal(new Set(after.replicas).size, was.replicas.length, 'the replication factor stays');
               const goesOn = after.leader === was.leader && there.has(was.leader);
               assert.equal(after.leaderEpoch, was.leaderEpoch + (goesOn ? 0 : 1));
             }

@@ -72,7 +72,9 @@ function leadersAmong(
     orphan.leader = shares.choose(orphan.topic, there.length > 0 ? there : inOrder.map(({ id }) => id));
     if (there.length === 0) {
       const count = Math.min(orphan.replicas.length, brokers.length);
-      orphan.replicas = replicasLedBy(inOrder, orphan.leader, orphan.index, count);
+      // With too few brokers, absent ones keep the remaining places until replica-healer.ts fills them.
+      const absent = orphan.replicas.slice(count);
+      orphan.replicas = [...replicasLedBy(inOrder, orphan.leader, orphan.index, count), ...absent];
     }
     shares.add(orphan.topic, orphan.leader);
   }

@@ -103,7 +103,7 @@ describe('AlterPartitionReassignments', () => {
 });
 
 describe('UnregisterBroker', () => {
-  it('takes a broker that is gone out of all replicas that have another, and forgets its settings', () => {
+  it('replaces a broker that is gone in all replica lists, and deletes its configs', () => {
     const set = applyChanges(image, [
       { kind: 'configs-changed', resource: 'broker', name: '7', configs: { 'log.retention.ms': '1' } },
     ]);
@@ -112,8 +112,8 @@ describe('UnregisterBroker', () => {
     const after = applyChanges(set, changes);
     assert.deepEqual(after.topics.get('t')?.partitions, [
       partition([0, 1], 0),
-      partition([0], 0, 4),
-      partition([0, 8], 0, 4),
+      partition([0, 2], 0),
+      { ...partition([0, 8, 1], 0), isr: [0, 1] },
     ]);
     assert.equal(after.brokerConfigs.has('7'), false);
     assert.equal(unregisterBroker(after, 7).answer.errorCode, ErrorCode.BROKER_ID_NOT_REGISTERED);

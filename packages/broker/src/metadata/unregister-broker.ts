@@ -1,15 +1,18 @@
 // Decides UnregisterBroker: a broker that is gone for good is forgotten.
 //
 //   it runs                    -> refused: a running broker would be back at once
-//   it is gone, but remembered -> its settings go, and its id goes from all replicas that have another
+//   it is gone, but remembered -> its configs are deleted, and running brokers replace it in replica lists.
+//                                 Where none is left to do so, the replication factor shrinks.
 //   nothing remembers it       -> BROKER_ID_NOT_REGISTERED
 //
 // A broker leaves the list of brokers by itself when a run begins without it (brokers-for-run.ts); what is left of it until it is
 // unregistered waits for its return.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { refusal, SUCCESS, type Outcome } from '../settings/outcome.ts';
+import { applyChanges } from '../image/apply-change.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage } from '../image/image.ts';
+import { replaceReplicas } from './replace-replicas.ts';
 
 /** For `MetadataStore.propose`. */
 export function unregisterBroker(
@@ -17,10 +20,12 @@ export function unregisterBroker(
   brokerId: number,
 ): { readonly changes: readonly MetadataChange[]; readonly answer: Outcome } {
   if (image.brokers.has(brokerId)) {
-    const problem = `Broker ID ${brokerId} is running. Start without it (--brokers), then unregister it.`;
+    const problem = `Broker ID ${brokerId} is running. Stop it (or start with fewer --brokers), then unregister it.`;
     return { changes: [], answer: refusal(ErrorCode.INVALID_REQUEST, problem) };
   }
-  const changes = [...withoutReplica(image, brokerId), ...withoutConfigs(image, brokerId)];
+  const replaced = replaceReplicas(image, new Set([brokerId]));
+  const dropped = withoutReplica(applyChanges(image, replaced), brokerId);
+  const changes = [...replaced, ...dropped, ...withoutConfigs(image, brokerId)];
   return changes.length > 0
     ? { changes, answer: SUCCESS }
     : {

@@ -8,8 +8,7 @@
 import type { ConfigResource, MetadataChange } from '../image/change.ts';
 import type { ConfigOverrides, MetadataImage, PartitionImage } from '../image/image.ts';
 
-/** No broker has it: the partition is placed anew, among those that are there. */
-const NOBODY = -1;
+const NO_LEADER = -1;
 
 /** What is missing in the target: topics, or, when the source was in use since they were made, newer epochs. */
 export function topicsToBring(image: MetadataImage, target: MetadataImage): MetadataChange[] {
@@ -26,9 +25,9 @@ export function topicsToBring(image: MetadataImage, target: MetadataImage): Meta
   });
 }
 
+/** Keeps the replicas, and so the replication factor. Ids that the target lacks are replaced later. */
 function withoutLeader({ leaderEpoch, replicas }: PartitionImage): PartitionImage {
-  const anyone = replicas.map(() => NOBODY);
-  return { leader: NOBODY, leaderEpoch, replicas: anyone, isr: anyone };
+  return { leader: NO_LEADER, leaderEpoch, replicas, isr: [] };
 }
 
 /** Everything but the topics. */

@@ -4,7 +4,7 @@
 import { openBucket, type BucketOptions } from '@moldau/runtime/node/open-bucket.ts';
 import type { Database, Statement } from '../database/database.ts';
 import { migrate as makeTables } from '../database/migrate.ts';
-import { openPostgres } from '../database/postgres-database.ts';
+import { checkPostgresConnections, openPostgres } from '../database/postgres-database.ts';
 import { probeObjectStore } from '../log/cluster/object-store-probe.ts';
 import { openSharedLogStore } from '../log/cluster/shared-log-store.ts';
 import { checkStoreIdentity, hasStore } from '../log/cluster/store-identity.ts';
@@ -31,6 +31,7 @@ export async function openClusterPlace(options: ClusterPlaceOptions): Promise<Pl
   const { clock, random, logger } = options;
   const undo = new Undo(logger);
   return undo.ifFails(async () => {
+    await checkPostgresConnections({ url: options.postgres, clock });
     const database = await openPostgres({ url: options.postgres, clock });
     undo.push(() => database.close());
     await makeTables(database);

@@ -20,7 +20,7 @@ import {
   type TimestampType,
 } from '@moldau/protocol/records/batch-header.ts';
 import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
-import type { Clock } from '@moldau/runtime';
+import { expiryNow, type Clock } from '@moldau/runtime';
 import type { BatchMemory } from '../log/batch-memory.ts';
 import {
   LogError,
@@ -333,7 +333,7 @@ export class Partition {
 
   /** Forgets producers that were silent for `expirationMs`. */
   expireProducers(expirationMs: number): void {
-    const oldestMs = this.#clock.now() - expirationMs;
+    const oldestMs = expiryNow(this.#clock) - expirationMs;
     this.producers.expire(oldestMs);
     this.verifications.expire(oldestMs);
   }

@@ -13,6 +13,7 @@ import { definitionOf, SettingValues } from './setting-values.ts';
 import type { SettingValue } from './setting.ts';
 import { shareSettings, type ShareSettings } from './share-settings.ts';
 import { tokenSettings, type TokenSettings } from './token-settings.ts';
+import type { JumpLimits } from '../time/jump-guard.ts';
 
 export interface BrokerSettings {
   /** What was set at the start, by name, as it was written. */
@@ -43,6 +44,8 @@ export interface BrokerSettings {
   readonly transactionPartitionVerification: boolean;
   readonly producerIdExpirationCheckIntervalMs: number;
   readonly metadataSnapshotAfterBytes: number;
+  readonly clockJump: JumpLimits;
+  readonly replicaReplaceDelayMs: number;
 
   readonly quotaWindowNum: number;
   readonly quotaWindowSizeSeconds: number;
@@ -214,6 +217,11 @@ function typed(values: SettingValues, given: ReadonlyMap<string, string>): Broke
     transactionPartitionVerification: values.boolean('transaction.partition.verification.enable'),
     producerIdExpirationCheckIntervalMs: values.number('producer.id.expiration.check.interval.ms'),
     metadataSnapshotAfterBytes: values.number('moldau.metadata.snapshot.after.bytes'),
+    clockJump: {
+      thresholdMs: values.number('moldau.clock.jump.threshold.ms'),
+      delayMs: values.number('moldau.clock.jump.delay.ms'),
+    },
+    replicaReplaceDelayMs: values.number('moldau.replica.replace.delay.ms'),
     quotaWindowNum: values.number('quota.window.num'),
     quotaWindowSizeSeconds: values.number('quota.window.size.seconds'),
     controllerQuotaWindowNum: values.number('controller.quota.window.num'),

@@ -101,13 +101,18 @@ const STORAGE: Statement = {
   limitMs: 60_000,
 };
 
+/** Whether the database has the tables of a cluster. @throws DatabaseError (rejects) */
+export async function hasCluster(database: Database): Promise<boolean> {
+  const [found] = await database.query<{ there: boolean }>(IS_THERE);
+  return found?.there === true;
+}
+
 /** Undefined: there is no cluster in the database. @throws DatabaseError, MetadataError (rejects) */
 export async function clusterStatus(
   database: Database,
   runtime: { readonly clock: Clock; readonly random: Random },
 ): Promise<ClusterStatus | undefined> {
-  const [found] = await database.query<{ there: boolean }>(IS_THERE);
-  if (found?.there !== true) return undefined;
+  if (!(await hasCluster(database))) return undefined;
   const metadata = await openPostgresMetadataStore({
     database,
     ...runtime,

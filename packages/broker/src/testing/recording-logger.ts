@@ -2,10 +2,10 @@
 import { pino } from 'pino';
 import type { Logger } from '../telemetry/logger.ts';
 
-/** Appends each line, as JSON, to `lines`. */
-export function recordingLogger(lines: string[]): Logger {
+/** Appends each line of `level` or above, as JSON, to `lines`. */
+export function recordingLogger(lines: string[], level: 'warn' | 'info' = 'warn'): Logger {
   return pino(
-    { level: 'warn', base: null, timestamp: false, formatters: { level: (label) => ({ level: label }) } },
+    { level, base: null, timestamp: false, formatters: { level: (label) => ({ level: label }) } },
     { write: (line) => void lines.push(line.trim()) },
   );
 }

@@ -67,6 +67,8 @@ export class SimulatedObjectStore implements ObjectStore {
   readonly faults = new SimulatedFaults<ObjectOperation, ObjectFault>(LATENCIES, ['FAILED', 'LOST', 'LATE']);
   /** How many requests of each kind there were. */
   readonly requests: Record<ObjectOperation, number> = { put: 0, get: 0, remove: 0, list: 0 };
+  /** Changes what a `get` returns, without changing what is stored. `start` is that of the range. */
+  tamper: ((key: string, bytes: Uint8Array, start: number) => Uint8Array) | undefined;
   readonly #objects = new Map<string, Uint8Array>();
   /** Of every key that was ever written a digest of its bytes. */
   readonly #written = new Map<string, string>();
@@ -131,7 +133,8 @@ export class SimulatedObjectStore implements ObjectStore {
       if (bytes === undefined) {
         throw new ObjectStoreError('NOT_FOUND', `There is no object ${key} (simulated)`);
       }
-      const found = range === undefined ? bytes : bytes.subarray(range.start, range.start + range.length);
+      const stored = range === undefined ? bytes : bytes.subarray(range.start, range.start + range.length);
+      const found = this.tamper?.(key, stored, range?.start ?? 0).subarray(0, range?.length) ?? stored;
       if (range?.into === undefined || !waiting) return new Uint8Array(found);
       range.into.set(found);
       return range.into.subarray(0, found.length);

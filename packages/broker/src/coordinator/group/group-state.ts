@@ -283,7 +283,7 @@ export class GroupState implements CoordinatorState<GroupChange> {
     if (this.#nextOffsetsCheckMs <= context.monotonicMs) {
       const nextCheckMs = context.monotonicMs + this.settings.offsetsRetentionCheckIntervalMs;
       return {
-        records: expireOffsets(this, context.nowMs),
+        records: expireOffsets(this, context.nowMs - (context.expiryLagMs ?? 0)),
         changes: [{ kind: 'offsets-checked', nextCheckMs }],
         replies: [],
         splittable: true,

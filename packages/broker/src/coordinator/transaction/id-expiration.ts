@@ -14,9 +14,8 @@ const MAX_FORGOTTEN_AT_ONCE = 500;
 
 export function expireIds(state: TransactionState, context: DecisionContext): TransactionDecision {
   const { idExpirationMs, removeExpiredIntervalMs } = state.environment.settings;
-  const expired = [...state.transactions()].filter(
-    (each) => isSilent(each) && each.lastUpdateMs <= context.nowMs - idExpirationMs,
-  );
+  const oldestMs = context.nowMs - (context.expiryLagMs ?? 0) - idExpirationMs;
+  const expired = [...state.transactions()].filter((each) => isSilent(each) && each.lastUpdateMs <= oldestMs);
   return {
     records: expired.map(({ transactionalId }) => transactionTombstone(transactionalId)),
     splittable: true,

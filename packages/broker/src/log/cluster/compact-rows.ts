@@ -174,7 +174,9 @@ class RowCompaction {
       mappedTo: upTo,
       endOffset: upTo,
       nowMs: this.#nowMs,
-      deleteRetentionMs: Math.max(0, this.#log.config.deleteRetentionMs),
+      // A delete horizon is a timestamp, so it counts from the real wall clock even while deletion lags.
+      deleteRetentionMs:
+        Math.max(0, this.#log.config.deleteRetentionMs) + (this.#parts.clock.expiryLagMs?.() ?? 0),
       lastOfProducer: (producerId: number) => this.#log.lastOfProducer(producerId),
       scratch: this.#scratch,
     };
@@ -255,7 +257,8 @@ class RowCompaction {
     if (!row.isNews) return true;
     const { objects, ids, settings } = this.#parts;
     const id = row.length > settings.mergedInlineMaxBytes ? await ids.take() : undefined;
-    if (id !== undefined) await writeObject(objects, ids, id, row.buffers);
+    if (id !== undefined)
+      await writeObject(objects, ids, id, [{ partition: this.#log.number, buffers: row.buffers }]);
     this.#goOn();
     if (!(await this.#replaceInTables(row, id?.id))) return false;
     this.#log.compacted(row.baseOffset, row.nextOffset, row.abortMarkers, row.length - row.lengthBefore);

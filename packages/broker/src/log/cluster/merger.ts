@@ -14,10 +14,11 @@ import { batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
 import { Slices } from '../compaction/slices.ts';
 import type { LogLogger } from '../log-logger.ts';
 import { LogError } from '../partition-log.ts';
+import type { PartitionBatches } from './bound-checksum.ts';
 import { bytesOf, packed, rowsToMerge, type MergeLimits } from './merge-plan.ts';
 import { writeObject, type ObjectIds } from './object-ids.ts';
 import { RowParts } from './row-parts.ts';
-import { checkedRow } from './stored-batches.ts';
+import { verifiedRow } from './stored-batches.ts';
 import { readSources } from './merge-sources.ts';
 import { MAX_UNMERGED, type ReplacingRow, type UnmergedRow, type Upkeep } from './upkeep.ts';
 
@@ -192,7 +193,7 @@ export class Merger {
     );
     if (sources === undefined) return;
     const inline: Uint8Array[] = [];
-    const body: Uint8Array[] = [];
+    const body: PartitionBatches[] = [];
     const [inlineEnd, bodyEnd] = [{ bytes: 0 }, { bytes: 0 }];
     const isBulk = ({ length }: Run): boolean => length > settings.mergedInlineMaxBytes;
     const id = runs.some(isBulk) ? await ids.take() : undefined;
@@ -200,13 +201,15 @@ export class Merger {
     const replacing: ReplacingRow[] = [];
     const slices = new Slices(this.#parts.clock, () => Infinity);
     for (const run of runs) {
-      const [target, end] = isBulk(run) ? [body, bodyEnd] : [inline, inlineEnd];
+      const partition = run.member.number;
+      const [target, end] = isBulk(run) ? [[], bodyEnd] : [inline, inlineEnd];
+      if (isBulk(run)) body.push({ partition, buffers: target });
       const parts = new RowParts();
       for (const row of run.rows) {
         // Checksums of so many bytes take a while: those who produce and fetch have their turn in between.
         if (slices.over) await slices.rest();
-        const bytes = sources.get(row)!;
-        for (const at of checkedRow(row, bytes)) parts.add(bytes, at, batchSizeInBytes(bytes, at));
+        const { bytes, starts } = await verifiedRow(this.#parts, partition, row, sources.get(row));
+        for (const at of starts) parts.add(bytes, at, batchSizeInBytes(bytes, at));
         target.push(bytes);
       }
       replacing.push({

@@ -5,6 +5,8 @@
 //                 [p7]   [p8   ]                            small ranges come out of blocks, large ones are read as they are
 //
 // Must stay true: all blocks together stay below `objectBlockBytes`; what is read is a copy, so that nobody holds on to a block for the sake of a few bytes.
+// A block can only be verified range by range, against the rows of each partition. So every read from it is
+// verified by the caller, and the first failure evicts it.
 import type { ObjectStore } from '@moldau/runtime';
 
 import type { SharedLogSettings } from './settings.ts';
@@ -39,6 +41,13 @@ export class ObjectBlocks {
     const next = (await this.#block(key, last)).subarray(0, length - found.length);
     into.set(next, found.length);
     return found.length + next.length;
+  }
+
+  /** Drops the blocks that hold this range, because something in it failed verification. */
+  evict(key: string, start: number, length: number): void {
+    const last = Math.floor((start + length - 1) / BLOCK_BYTES);
+    for (let number = Math.floor(start / BLOCK_BYTES); number <= last; number++)
+      this.#blocks.delete(`${number} ${key}`);
   }
 
   /** Several requests at a time: one alone is slower than the network. */

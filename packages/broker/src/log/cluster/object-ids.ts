@@ -1,11 +1,12 @@
 // Ids for objects that will be written, noted in PostgreSQL ahead of their use so that no upload waits for that.
 //
-//   <prefix>log/<id>       128 random bits: never used again, whatever PostgreSQL or the bucket are restored to
+//   <prefix>log/<id>       88 random bits and a format marker (bound-checksum.ts): never used again, whatever PostgreSQL or the bucket are restored to
 //
 // Must stay true: an id is noted before its object's first byte is sent; one that was noted long ago is not used any more, and if its object was written all the
 // same (the process had stood still) it is noted again: the sweeper may have forgotten it.
 import type { Clock, ObjectStore, Random } from '@moldau/runtime';
 
+import { BOUND_SUFFIX, bindToObject, type PartitionBatches } from './bound-checksum.ts';
 import type { Sequencer } from './sequencer.ts';
 import type { SharedLogSettings } from './settings.ts';
 
@@ -15,6 +16,8 @@ export interface ObjectIdParts {
   readonly sequencer: Sequencer;
   readonly clock: Clock;
   readonly random: Random;
+  /** Whether every process can read bound checksums. It stays true once it is. Default: true. */
+  readonly mayBind?: (() => Promise<boolean>) | undefined;
   readonly settings: Pick<SharedLogSettings, 'reservedObjects' | 'reservationMs'>;
 }
 
@@ -27,10 +30,12 @@ export interface ObjectId {
 export class ObjectIds {
   readonly #parts: ObjectIdParts;
   #ids: ObjectId[] = [];
+  #binds: boolean;
   #reserving: Promise<void> | undefined;
 
   constructor(parts: ObjectIdParts) {
     this.#parts = parts;
+    this.#binds = parts.mayBind === undefined;
   }
 
   /** @throws DatabaseError (rejects) */
@@ -62,8 +67,14 @@ export class ObjectIds {
   }
 
   async #reserveNow(): Promise<void> {
-    const { sequencer, clock, random, settings } = this.#parts;
-    const ids = Array.from({ length: settings.reservedObjects }, () => newObjectId(random));
+    const { sequencer, clock, random, settings, mayBind } = this.#parts;
+
+    if (!this.#binds) this.#binds = await mayBind!();
+    const suffix = this.#binds ? BOUND_SUFFIX : '';
+    const ids = Array.from({ length: settings.reservedObjects }, () => {
+      const id = newObjectId(random);
+      return id.slice(0, id.length - suffix.length) + suffix;
+    });
     const sinceMs = clock.monotonic();
     await sequencer.reserve(ids);
     this.#ids = [...ids.map((id) => ({ id, sinceMs })), ...this.#ids];
@@ -86,8 +97,8 @@ export async function writeObject(
   objects: ObjectStore,
   ids: ObjectIds,
   id: ObjectId,
-  body: readonly Uint8Array[],
+  contents: readonly PartitionBatches[],
 ): Promise<void> {
-  await objects.put(objectKey(id.id), body);
+  await objects.put(objectKey(id.id), bindToObject(id.id, contents));
   await ids.written(id);
 }

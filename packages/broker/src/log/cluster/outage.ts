@@ -1,11 +1,17 @@
-// PostgreSQL, or the object store, while it may be away: whoever needs it tries again after a pause that grows, and people are told once that it is away and once
-// that it is back.
+// Tracks whether PostgreSQL or the object store is reachable. Provides the backoff for retries, logs the
+// start of an outage at error level and its end at info level.
 //
-// Must stay true: nobody is refused for good because of an outage; what waits meanwhile is bounded elsewhere.
+// Invariants: each outage is logged once. No caller gives up because of an outage. Pending work is bounded
+// elsewhere.
 import type { Clock } from '@moldau/runtime';
 
 import type { LogLogger } from '../log-logger.ts';
 import type { SharedLogSettings } from './settings.ts';
+
+const MESSAGES = {
+  postgres: { began: 'PostgreSQL is unavailable', ended: 'PostgreSQL is available again' },
+  object_store: { began: 'object storage is unavailable', ended: 'object storage is available again' },
+};
 
 export interface OutageParts {
   readonly clock: Clock;
@@ -14,41 +20,45 @@ export interface OutageParts {
 }
 
 export class Outage {
-  readonly #what: string;
+  readonly #service: keyof typeof MESSAGES;
   readonly #parts: OutageParts;
-  /** When it began, in monotonic time. */
+  /** Monotonic time of the first failure. */
   #since: number | undefined;
-  #told = false;
+  #logged = false;
 
-  /** `what` begins a sentence. */
-  constructor(what: string, parts: OutageParts) {
-    this.#what = what;
+  constructor(service: keyof typeof MESSAGES, parts: OutageParts) {
+    this.#service = service;
     this.#parts = parts;
   }
 
-  /** Something failed, for the `attempt`th time (from 1 on): resolves when to try again. */
+  /** Records a failure and resolves when the caller should retry. `attempt` counts from 1. */
   async pause(attempt: number, error: unknown): Promise<void> {
-    const { clock, logger, settings } = this.#parts;
+    const { clock, settings } = this.#parts;
     this.#since ??= clock.monotonic();
-    // A single failure is nothing: a connection that has ended, a server that is busy.
-    if (attempt > 1 && !this.#told) {
-      this.#told = true;
-      logger?.warn(
-        { err: error },
-        `${this.#what} does not answer as it should: what is written waits, and is refused when it is too much.`,
-      );
-    }
+    // One failure is not an outage: a connection may have been closed, or the server may be busy.
+    if (attempt > 1) this.failed(error);
     const ms = Math.min(settings.longestRetryMs, settings.retryMs * 2 ** Math.min(attempt - 1, 16));
     await new Promise<void>((resolve) => clock.setTimer(ms, resolve));
   }
 
+  /** Records a failure that retries did not overcome. */
+  failed(err: unknown): void {
+    this.#since ??= this.#parts.clock.monotonic();
+    if (this.#logged) return;
+    this.#logged = true;
+    this.#parts.logger?.error?.(
+      { event: `${this.#service}.unavailable`, err },
+      MESSAGES[this.#service].began,
+    );
+  }
+
   worked(): void {
     if (this.#since === undefined) return;
-    if (this.#told) {
+    if (this.#logged) {
       const ms = Math.round(this.#parts.clock.monotonic() - this.#since);
-      this.#parts.logger?.warn({ ms }, `${this.#what} answers again.`);
+      this.#parts.logger?.info?.({ event: `${this.#service}.available`, ms }, MESSAGES[this.#service].ended);
     }
     this.#since = undefined;
-    this.#told = false;
+    this.#logged = false;
   }
 }

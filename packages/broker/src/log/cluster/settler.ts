@@ -13,6 +13,7 @@ import { ObjectStoreError } from '@moldau/runtime';
 
 import { LogError } from '../partition-log.ts';
 import { Serial } from '../serial.ts';
+import type { PartitionBatches } from './bound-checksum.ts';
 import type { JournalEntry, JournalPlace } from './journal.ts';
 import type { SequencerTables } from './sequencer-tables.ts';
 import type { SharedLogSettings } from './settings.ts';
@@ -29,7 +30,7 @@ const RESTS_AFTER_LATE = 8;
 export interface SettlerOptions {
   readonly settings: Pick<SharedLogSettings, 'settleBytes' | 'settledObjectBytes' | 'mergedInlineMaxBytes'>;
   /** Writes an object and resolves to its id. Without it all stays in PostgreSQL. @throws ObjectStoreError, DatabaseError (rejects) */
-  readonly upload?: (body: readonly Uint8Array[]) => Promise<string>;
+  readonly upload?: (body: readonly PartitionBatches[]) => Promise<string>;
 }
 
 export class Settler {
@@ -131,7 +132,10 @@ export class Settler {
     try {
       id = await new Promise<string | undefined>((resolve, reject) => {
         this.#giveUpUpload = () => resolve(undefined);
-        upload(bulk.flatMap(({ pieces }) => pieces)).then(resolve, reject);
+        upload(bulk.map(({ first, pieces }) => ({ partition: first.number, buffers: pieces }))).then(
+          resolve,
+          reject,
+        );
       });
     } catch (error) {
       if (!(error instanceof ObjectStoreError)) throw error;

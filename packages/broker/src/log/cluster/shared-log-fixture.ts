@@ -57,7 +57,9 @@ export class ClusterWorld {
 export class ClusterProcess {
   readonly store: ClusterLogStore;
   readonly fatal: LogError[] = [];
+  /** Messages at warn and error level. */
   readonly warnings: string[] = [];
+  readonly infos: string[] = [];
   readonly witnesses: Witness[] = [];
   readonly #world: ClusterWorld;
   /** Its way to the database. */
@@ -69,6 +71,7 @@ export class ClusterProcess {
     this.#world = world;
     this.database = new Unreliable({ faults, scheduler, random: scheduler.random.fork() });
     this.#objects = world.objects.forProcess();
+    const record = (_details: unknown, message: string): void => void this.warnings.push(message);
     this.store = new ClusterLogStore(
       {
         objects: this.#objects,
@@ -76,7 +79,7 @@ export class ClusterProcess {
         random: scheduler.random.fork(),
         settings,
         cleaner: () => world.cleaner,
-        logger: { warn: (_details, message) => this.warnings.push(message) },
+        logger: { info: (_details, message) => this.infos.push(message), warn: record, error: record },
         onFatal: (reason) => this.fatal.push(reason),
       },
       { sequencer: this.database.reach(world.sequencer), upkeep: this.database.reach(world.upkeep) },

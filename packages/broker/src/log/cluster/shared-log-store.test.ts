@@ -148,7 +148,8 @@ describe('the log of the cluster engine', () => {
     await world.settle(60_000);
     assert.equal(log.durableEndOffset, 11);
     assert.equal(process.store.pressure, false);
-    assert.equal(process.warnings.length, 2);
+    assert.deepEqual(process.warnings, ['PostgreSQL is unavailable']);
+    assert.deepEqual(process.infos, ['PostgreSQL is available again']);
     appendMany(log, 1);
   });
 

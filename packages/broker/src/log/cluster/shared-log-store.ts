@@ -6,9 +6,11 @@
 //   snapshots    what follows from the batches           for the next owner
 //
 // Must stay true: a partition is open once in a process, in one epoch; what was appended is answered, well or not, whatever becomes of the partition.
-import type { Clock, ObjectStore, Random, Timer } from '@moldau/runtime';
+import { expiryNow, type Clock, type ObjectStore, type Random, type Timer } from '@moldau/runtime';
 
 import type { Database } from '../../database/database.ts';
+import { lockOutOlder } from '../../database/migrate.ts';
+import { HEALTH_VERSION } from '../../database/schema.ts';
 import { DEFAULT_CLEANER_SETTINGS, type CleanerSettings } from '../compaction/cleaner-settings.ts';
 import { Compactor } from '../compaction/compactor.ts';
 import type { LogLogger } from '../log-logger.ts';
@@ -19,9 +21,11 @@ import {
   type PartitionId,
   type PartitionLog,
   type SharedLogStore,
+  type StorageProblem,
 } from '../partition-log.ts';
 import { sideBySide } from '../side-by-side.ts';
 import { TailMemory } from '../tail-memory.ts';
+import type { PartitionBatches } from './bound-checksum.ts';
 import { Followers } from './followers.ts';
 import { GroupCommit } from './group-commit.ts';
 import { Merger } from './merger.ts';
@@ -36,6 +40,7 @@ import type { SequencerTables } from './sequencer-tables.ts';
 import { DEFAULT_SHARED_LOG_SETTINGS, type SharedLogSettings } from './settings.ts';
 import { SharedPartitionLog, type SharedLogContext } from './shared-partition-log.ts';
 import { Snapshots } from './snapshots.ts';
+import { StorageHealth } from './storage-health.ts';
 import { StoredBatches } from './stored-batches.ts';
 import { Sweeper } from './sweeper.ts';
 import { TurnSequencer } from './turn-sequencer.ts';
@@ -65,6 +70,8 @@ export async function openSharedLogStore(
   return new ClusterLogStore(options, {
     sequencer,
     upkeep: new PostgresUpkeep(database),
+    database,
+    mayBind: () => lockOutOlder(database, HEALTH_VERSION),
     close: () => sequencer.close(),
   });
 }
@@ -73,6 +80,10 @@ export async function openSharedLogStore(
 export interface SharedLogTables {
   readonly sequencer: SequencerTables;
   readonly upkeep: Upkeep;
+  /** For health checks. Simulations have none. */
+  readonly database?: Database;
+  /** See `ObjectIdParts.mayBind`. */
+  readonly mayBind?: (() => Promise<boolean>) | undefined;
   close?(): void;
 }
 
@@ -91,6 +102,7 @@ export class ClusterLogStore implements SharedLogStore {
   readonly #merger: Merger;
   readonly #compactor: Compactor;
   readonly #sweeper: Sweeper;
+  readonly #health: StorageHealth | undefined;
   readonly #open = new Map<string, SharedPartitionLog>();
   readonly followed: Followers;
   #retention: Timer | undefined;
@@ -101,7 +113,7 @@ export class ClusterLogStore implements SharedLogStore {
     const { clock, random, objects, logger } = options;
     const { upkeep } = tables;
     const settings = { ...DEFAULT_SHARED_LOG_SETTINGS, ...options.settings };
-    const upload = async (body: readonly Uint8Array[]): Promise<string> => {
+    const upload = async (body: readonly PartitionBatches[]): Promise<string> => {
       const id = await ids.take();
       // The next owner then needs nothing of this object: he takes over also while the store is away.
       await this.#snapshots.saveAfter(() => writeObject(objects, ids, id, body));
@@ -113,9 +125,12 @@ export class ClusterLogStore implements SharedLogStore {
     this.#settings = settings;
     this.#tables = tables;
     this.#memory = new TailMemory(settings);
-    const database = new Outage('PostgreSQL', { clock, logger, settings });
-    const store = new Outage('The object store', { clock, logger, settings });
-    const ids = new ObjectIds({ sequencer, clock, random, settings });
+    const database = new Outage('postgres', { clock, logger, settings });
+    const store = new Outage('object_store', { clock, logger, settings });
+    const ids = new ObjectIds({ sequencer, clock, random, settings, mayBind: tables.mayBind });
+    this.#health =
+      tables.database &&
+      new StorageHealth({ database: tables.database, objects, clock, random, outages: { database, store } });
     const finished = (): void => this.#commit.schedule();
     this.#uploads = new Uploads({ objects, ids, database, store, finished });
     const onFatal = (reason: LogError): void => {
@@ -125,7 +140,7 @@ export class ClusterLogStore implements SharedLogStore {
     this.#commit = new GroupCommit({ clock, sequencer, uploads: this.#uploads, database, settings, onFatal });
     this.#snapshots = new Snapshots({ clock, sequencer, settings });
     this.#requests = new OpenRequests({ clock, sequencer, database });
-    this.#stored = new StoredBatches({ sequencer, objects, settings });
+    this.#stored = new StoredBatches({ sequencer, objects, settings, logger, outage: store });
     const cleaner = (): CleanerSettings => ({ ...DEFAULT_CLEANER_SETTINGS, ...options.cleaner?.() });
     this.#context = {
       clock,
@@ -219,6 +234,10 @@ export class ClusterLogStore implements SharedLogStore {
     return { free: -1, total: -1 };
   }
 
+  async checkHealth(): Promise<readonly StorageProblem[]> {
+    return this.#health?.check() ?? [];
+  }
+
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -254,7 +273,7 @@ export class ClusterLogStore implements SharedLogStore {
   async #applyRetention(): Promise<void> {
     const logs = [...this.#open.values()];
     await sideBySide(logs, RETENTION_AT_ONCE, async (log) => {
-      await log.applyRetention(this.#clock.now()).catch((error: unknown) => {
+      await log.applyRetention(expiryNow(this.#clock)).catch((error: unknown) => {
         if (log.gone) return;
         const { topic, partition } = log.id;
         this.#logger?.warn({ topic, partition }, `Retention failed: ${(error as Error).message}`);

@@ -1,11 +1,12 @@
-// Batches that are not in memory any more, read back from rows and objects, every one of them checked.
+// Reads batches that are no longer in memory from rows and objects, and verifies each of them.
 //
 //   rows      [inline][inline][ in object a ][ in object b ..................... ]
-//   a piece    ^------ read at once, several objects side by side ------^ rest: the next piece goes on here
+//   a piece    ^------ one read, from several objects concurrently -----^ rest: the next piece starts here
 //
-// Must stay true: nothing is handed out that is not what was written: the checksum covers a batch but for its first bytes, and its offsets follow from the row and
-// from the batch before.
-import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
+// Invariants: only verified batches are returned. The checksum of a batch is bound to its object and
+// partition (bound-checksum.ts), and its offsets must follow from the row and the previous batch. Bytes that
+// fail verification are dropped from the block cache and fetched again.
+import { ObjectStoreError, type ObjectRange, type ObjectStore } from '@moldau/runtime';
 import {
   RECORD_BATCH_OVERHEAD,
   batchBaseOffset,
@@ -14,11 +15,14 @@ import {
 
 import { DatabaseError } from '../../database/database.ts';
 import { hasGoodCrc, plausibleBatchSize } from '../batch-check.ts';
+import type { LogLogger } from '../log-logger.ts';
 import { LogError } from '../partition-log.ts';
 import type { Batches } from '../piece.ts';
 import { ReusedMemory, type MemoryPiece } from '../reused-memory.ts';
+import { maskSeed, toggleMask } from './bound-checksum.ts';
 import { ObjectBlocks } from './object-blocks.ts';
 import { objectKey } from './object-ids.ts';
+import type { Outage } from './outage.ts';
 import { partOf } from './row-parts.ts';
 import type { SharedLogSettings } from './settings.ts';
 import type { RowPlace, Sequencer, Span, StoredRow } from './sequencer.ts';
@@ -27,8 +31,8 @@ import type { RowPlace, Sequencer, Span, StoredRow } from './sequencer.ts';
 const MAX_ROWS = 1000;
 /** So many are read together; no more than a quarter of the blocks of objects that are held: the next partition has its batches in the same ones. */
 const MAX_PARTS = 32;
-/** A row whose object has gone was replaced by another: rows are looked up again, so often. */
-const ATTEMPTS = 3;
+/** Attempts for a read that is corrupt, or whose object is missing because a merge has replaced its row. */
+const ATTEMPTS = 5;
 
 export interface StoredPiece extends Batches {
   /** All that the log has from this offset ... */
@@ -49,6 +53,9 @@ interface Reading {
 export interface StoredBatchesParts {
   readonly sequencer: Sequencer;
   readonly objects: ObjectStore;
+  readonly logger?: LogLogger | undefined;
+  /** Tracks whether the object store is reachable. */
+  readonly outage?: Outage;
   readonly settings: Pick<
     SharedLogSettings,
     'firstReadBytes' | 'readAheadBytes' | 'readCacheBytes' | 'objectBlockBytes'
@@ -63,7 +70,7 @@ export class StoredBatches {
 
   constructor(parts: StoredBatchesParts) {
     this.#parts = parts;
-    this.#blocks = new ObjectBlocks(parts.objects, parts.settings);
+    this.#blocks = new ObjectBlocks({ get: (key, range) => this.#get(key, range) }, parts.settings);
     this.#maxParts = Math.max(1, Math.min(MAX_PARTS, Math.floor(this.#blocks.count / 4)));
     this.#memory = new ReusedMemory(parts.settings.readCacheBytes / 4);
   }
@@ -82,7 +89,9 @@ export class StoredBatches {
         return parts.length === 0 ? undefined : await this.#readPiece(partition, parts, offset, wanted);
       } catch (error) {
         const isGone = error instanceof ObjectStoreError && error.code === 'NOT_FOUND';
-        if (!isGone || attempt === ATTEMPTS) throw readError(partition, offset, error);
+        const isBad = error instanceof CorruptRowError;
+        if (!(isGone || isBad) || attempt === ATTEMPTS) throw readError(partition, offset, error);
+        if (isBad) logBadRead(this.#parts.logger, partition, attempt, error);
         rest = undefined;
       }
     }
@@ -130,7 +139,7 @@ export class StoredBatches {
     let left = parts;
     let wanted = atFirst;
     while (left.length > 0) {
-      const piece = pieceOf(await this.#readParts(left, wanted), offset);
+      const piece = await this.#readVerified(partition, left, wanted, offset);
       if (piece.starts.length > 0) return piece;
       piece.memory?.release();
       const { rest } = piece;
@@ -142,8 +151,13 @@ export class StoredBatches {
     return undefined;
   }
 
-  /** The bytes of these rows, side by side, until there are as many as wanted. */
-  async #readParts(parts: readonly Reading[], wanted: number): Promise<ReadParts> {
+  /** Reads these rows concurrently, up to `wanted` bytes in total. */
+  async #readVerified(
+    partition: number,
+    parts: readonly Reading[],
+    wanted: number,
+    offset: number,
+  ): Promise<StoredPiece> {
     const taken: ReadPart[] = [];
     let length = 0;
     for (const part of parts) {
@@ -154,11 +168,32 @@ export class StoredBatches {
     }
     const memory = this.#memory.take(length);
     const bytes = memory?.bytes ?? Buffer.allocUnsafeSlow(length);
-    // If one fails the others may still write: the memory is not used again then.
-    await Promise.all(
-      taken.map((part) => this.#readPart(part, bytes.subarray(part.at, part.at + part.size))),
-    );
-    return { parts: taken, bytes, memory };
+    try {
+      // If one read fails the others may still write, so the memory is not released for reuse.
+      await Promise.all(
+        taken.map((part) => this.#readPart(part, bytes.subarray(part.at, part.at + part.size))),
+      );
+      return pieceOf(partition, { parts: taken, bytes, memory }, offset);
+    } catch (error) {
+      // Verification stops at the first failure, so none of the blocks is known to be good.
+      for (const { row, position, size } of error instanceof CorruptRowError ? taken : []) {
+        if (row.object !== undefined)
+          this.#blocks.evict(objectKey(row.object), row.position + position, size);
+      }
+      throw error;
+    }
+  }
+
+  async #get(key: string, range?: ObjectRange): Promise<Uint8Array> {
+    const { objects, outage } = this.#parts;
+    try {
+      const bytes = await objects.get(key, range);
+      outage?.worked();
+      return bytes;
+    } catch (error) {
+      if (error instanceof ObjectStoreError && error.code !== 'NOT_FOUND') outage?.failed(error);
+      throw error;
+    }
   }
 
   async #readPart({ row, position }: ReadPart, into: Uint8Array): Promise<void> {
@@ -184,7 +219,7 @@ interface ReadParts {
 }
 
 /** Walks over what was read; batches that end below `offset` are left out. */
-function pieceOf({ parts, bytes, memory }: ReadParts, offset: number): StoredPiece {
+function pieceOf(partition: number, { parts, bytes, memory }: ReadParts, offset: number): StoredPiece {
   const [first] = parts;
   const starts: number[] = [];
   const baseOffsets: number[] = [];
@@ -193,8 +228,9 @@ function pieceOf({ parts, bytes, memory }: ReadParts, offset: number): StoredPie
   let rest: Reading | undefined;
   for (const { row, position, at: partAt, size: partSize } of parts) {
     const end = partAt + partSize;
+    const seed = maskSeed(row.object, partition);
     while (at < end) {
-      const size = sizeOfBatch(bytes, at, end, next, row, position + at - partAt);
+      const size = sizeOfBatch(bytes, at, end, next, row, position + at - partAt, seed);
       if (size === undefined) break;
       next = batchLastOffset(bytes, at) + 1;
       if (next > offset) {
@@ -225,13 +261,46 @@ function pieceOf({ parts, bytes, memory }: ReadParts, offset: number): StoredPie
   };
 }
 
-/** Where each batch begins in the bytes of a whole row, all of them checked. @throws LogError CORRUPT */
-export function checkedRow(row: Span & RowPlace, bytes: Uint8Array): readonly number[] {
+/**
+ * Verifies a whole row, and fetches it from its object again while that fails.
+ *
+ * @param fetched the row's bytes, if the caller has them already. Required for a row that is in PostgreSQL.
+ * @throws LogError CORRUPT, ObjectStoreError (rejects)
+ */
+export async function verifiedRow(
+  { objects, logger }: Pick<StoredBatchesParts, 'objects' | 'logger'>,
+  partition: number,
+  row: Span & RowPlace,
+  fetched?: Uint8Array,
+): Promise<{ readonly bytes: Uint8Array; readonly starts: readonly number[] }> {
+  const fetch = (): Promise<Uint8Array> =>
+    objects.get(objectKey(row.object!), { start: row.position, length: row.length });
+  let bytes = fetched ?? (await fetch());
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return { bytes, starts: checkedRow(partition, row, bytes) };
+    } catch (error) {
+      if (!(error instanceof CorruptRowError) || row.object === undefined || attempt === ATTEMPTS)
+        throw error;
+      logBadRead(logger, partition, attempt, error);
+    }
+    bytes = await fetch();
+  }
+}
+
+/**
+ * Verifies the bytes of a whole row and returns the position of each batch. Restores the plain CRCs in place,
+ * so call it only once for the same bytes.
+ *
+ * @throws LogError CORRUPT
+ */
+export function checkedRow(partition: number, row: Span & RowPlace, bytes: Uint8Array): readonly number[] {
   if (bytes.length < row.length) throw damaged(row, bytes.length, 'it ends before');
   const starts: number[] = [];
+  const seed = maskSeed(row.object, partition);
   let next = row.baseOffset;
   for (let at = 0; at < row.length;) {
-    const size = sizeOfBatch(bytes, at, row.length, next, row, at);
+    const size = sizeOfBatch(bytes, at, row.length, next, row, at, seed);
     // The end is the end of the row.
     if (size === undefined) throw damaged(row, at, 'there is no batch');
     starts.push(at);
@@ -249,6 +318,7 @@ function sizeOfBatch(
   expected: number,
   row: Span & RowPlace,
   position: number,
+  seed: number | undefined,
 ): number | undefined {
   const isAll = position + end - at >= row.length;
   const size = plausibleBatchSize(bytes.subarray(0, end), at, expected);
@@ -265,14 +335,25 @@ function sizeOfBatch(
     if (position + size <= row.length) return undefined;
     throw damaged(row, position, 'the batch is longer than what was stored');
   }
+  if (seed !== undefined) toggleMask(bytes, at, seed);
   if (!hasGoodCrc(bytes, at)) throw damaged(row, position, 'the checksum of the batch is wrong');
   return size;
+}
+
+/** The bytes that were read are wrong. Either the stored data or only this response is corrupt. */
+class CorruptRowError extends LogError {}
+
+function logBadRead(logger: LogLogger | undefined, partition: number, attempt: number, err: Error): void {
+  logger?.warn(
+    { event: 'storage.bad_read', partition, attempt, err },
+    'read failed verification, will retry',
+  );
 }
 
 function damaged(row: Span & RowPlace, position: number, what: string): LogError {
   const place = row.object === undefined ? 'its row' : `the object ${objectKey(row.object)}`;
   const at = row.position + position;
-  return new LogError(
+  return new CorruptRowError(
     'CORRUPT',
     `What is stored of offsets ${row.baseOffset} to ${row.nextOffset - 1} is damaged at byte ${at} of ${place}: ${what}.`,
   );

@@ -104,7 +104,7 @@ export class Uploads {
 
   async #write(upload: Upload): Promise<void> {
     const { objects, ids, database, store, finished } = this.#parts;
-    const body = upload.sections.flatMap((section) => section.buffers);
+    const body = upload.sections.map(({ member, buffers }) => ({ partition: member.number, buffers }));
     for (let attempt = 1; !this.#stopped; attempt++) {
       let outage = database;
       try {

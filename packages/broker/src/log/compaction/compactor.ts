@@ -5,7 +5,7 @@
 //
 // Must stay true: a log that cannot be compacted is told once and left alone until the next start; the others go on. One that cannot be read because a database
 // or an object store is away is none of these.
-import type { Clock, Timer } from '@moldau/runtime';
+import { expiryNow, type Clock, type Timer } from '@moldau/runtime';
 
 import { isOutage } from '../is-outage.ts';
 import type { LogLogger } from '../log-logger.ts';
@@ -75,7 +75,7 @@ export class Compactor {
       const log = dirtiest;
       try {
         const begun = this.#parts.clock.monotonic();
-        const result = await log.compact(this.#parts.clock.now());
+        const result = await log.compact(expiryNow(this.#parts.clock));
         if (!result.compacted) skipped.add(log);
         else this.#tell(log, result, this.#parts.clock.monotonic() - begun);
       } catch (error) {
@@ -92,7 +92,7 @@ export class Compactor {
       if (this.#stopped) return undefined;
       if (!log.config.compacts || log.closed || skipped.has(log) || this.#uncleanable.has(log)) continue;
       try {
-        const { isDue, ratio } = await log.dirtiness(this.#parts.clock.now());
+        const { isDue, ratio } = await log.dirtiness(expiryNow(this.#parts.clock));
         if (!isDue || ratio <= most) continue;
         dirtiest = log;
         most = ratio;

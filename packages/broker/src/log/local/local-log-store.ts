@@ -9,7 +9,7 @@
 //
 // Must stay true: one store a folder (whoever opens it holds the folder's lock); nothing is written before the first append; after a failed
 // write or sync the store takes nothing any more.
-import type { Clock, Disk, Timer } from '@moldau/runtime';
+import { expiryNow, type Clock, type Disk, type Timer } from '@moldau/runtime';
 import { makeDurableDirectory } from '@moldau/runtime/small-files.ts';
 
 import {
@@ -383,7 +383,7 @@ export class LocalLogStore implements LogStore {
   }
 
   async #applyRetention(): Promise<void> {
-    const now = this.#options.clock.now();
+    const now = expiryNow(this.#options.clock);
     const work = [...this.#open.values()].map(async (log) => {
       try {
         await log.applyRetention(now);

@@ -1,4 +1,4 @@
-// Tells people that the lease cannot be renewed: once when that begins and once when it ends, not each time it is tried.
+// Logs once when lease renewal starts to fail, and once when it works again.
 import type { ClusterOptions } from './cluster.ts';
 
 export class LeaseOutage {
@@ -14,7 +14,10 @@ export class LeaseOutage {
     if (this.#since !== undefined) return;
     const { clock, logger } = this.#options;
     this.#since = clock.monotonic();
-    logger.warn({ err: error }, 'the lease in the cluster could not be renewed; it will be tried again');
+    logger.error(
+      { event: 'cluster.lease_renewal_failed', err: error },
+      'lease renewal in PostgreSQL failed, will retry',
+    );
   }
 
   worked(): void {
@@ -22,6 +25,6 @@ export class LeaseOutage {
     const { clock, logger } = this.#options;
     const ms = Math.round(clock.monotonic() - this.#since);
     this.#since = undefined;
-    logger.warn({ ms }, 'the lease in the cluster is renewed again');
+    logger.info({ event: 'cluster.lease_renewed', ms }, 'lease renewal works again');
   }
 }

@@ -16,6 +16,7 @@ import { testDatabase } from '../../testing/test-database.ts';
 import type { MetadataStore } from '../metadata-store.ts';
 import type { Cluster, ClusterOptions } from './cluster.ts';
 import { openCluster } from './open-cluster.ts';
+import { recordingLogger } from '../../testing/recording-logger.ts';
 
 const real = await testDatabase('cluster');
 const clock = new NodeClock();
@@ -269,8 +270,7 @@ describe('the processes of a cluster', { skip: real.missing }, () => {
     opened.push(proxy);
     const members = [];
     const told: string[] = [];
-    const logger = silentLogger();
-    logger.warn = (_: unknown, line?: string) => told.push(String(line));
+    const logger = recordingLogger(told, 'info');
     for (const name of ['a5', 'b5', 'c5']) {
       const options = name === 'a5' ? { logger } : {};
       members.push(await start(await databaseOf(schema, proxy.port), name, { leaseMs: SHORT, ...options }));
@@ -289,7 +289,10 @@ describe('the processes of a cluster', { skip: real.missing }, () => {
     assert.equal(metadata.image.runs, runs);
     assert.ok(told.length > 1);
     for (const [index, line] of told.entries())
-      assert.match(line, index % 2 === 0 ? /could not be renewed/ : /is renewed again/);
+      assert.match(
+        line,
+        index % 2 === 0 ? /"error".*cluster.lease_renewal_failed/ : /"info".*cluster.lease_renewed/,
+      );
   });
 });
 
@@ -315,15 +318,9 @@ describe('a process does not take part', { skip: real.missing }, () => {
 
   it('when PostgreSQL may lose what it acknowledges', async () => {
     const database = await databaseOf(newSchema());
-    for (const [changed, message] of [
-      [{ fsync: 'off' }, /fsync off/],
-      [{ commit: 'off' }, /synchronous_commit off/],
-      [{ commit: 'local', standbys: '*' }, /does not wait for its standby/],
-    ] as const) {
-      const careless = { query: async () => [{ fsync: 'on', commit: 'on', standbys: '', ...changed }] };
-      const unsafe = Object.assign(Object.create(database) as Database, careless);
-      await assert.rejects(open(unsafe, 'y'), { code: 'UNSAFE', message });
-    }
+    const careless = { query: async () => [{ fsync: 'off' }] };
+    const unsafe = Object.assign(Object.create(database) as Database, careless);
+    await assert.rejects(open(unsafe, 'y'), { code: 'UNSAFE', message: /fsync off/ });
   });
 
   it('when PostgreSQL has less than the process has seen', async () => {

@@ -118,6 +118,12 @@ export async function takeBrokerIds(
   return [...had, ...given].map(({ id }) => id).toSorted((a, b) => a - b);
 }
 
+/** Frees the id, and keeps sessions from beginning until the transaction ends. */
+export async function releaseBrokerId(queries: Queries, id: number): Promise<void> {
+  await queries.query(LOCK_IDS);
+  await queries.query({ name: '', text: 'delete from broker_ids where id = $1' }, [id]);
+}
+
 export function sessionsWithIds(queries: Queries, ids: readonly number[]): Promise<readonly OtherSession[]> {
   return queries.query(WITH_IDS, [ids]);
 }

@@ -101,6 +101,27 @@ export const MOLDAU_SETTINGS: readonly SettingDefinition[] = [
     '[65536,...]',
     'Bytes of metadata changes after which a new snapshot of the metadata is written, if it is not larger than that.',
   ),
+  own(
+    'moldau.clock.jump.threshold.ms',
+    'LONG',
+    '3600000',
+    '[1000,...]',
+    'A forward step of the clock that is larger than this delays time-based deletion. On a single node, downtime counts as a step.',
+  ),
+  own(
+    'moldau.clock.jump.delay.ms',
+    'LONG',
+    '86400000',
+    '[0,...]',
+    'Running time for which retention, compaction and expiry ignore a forward jump of the clock. 0 trusts the clock immediately.',
+  ),
+  own(
+    'moldau.replica.replace.delay.ms',
+    'LONG',
+    '300000',
+    '[0,...]',
+    'How long a broker may be absent before running brokers replace it in replica lists. No data is moved.',
+  ),
 ];
 
 function own(

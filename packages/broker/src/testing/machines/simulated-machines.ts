@@ -162,6 +162,7 @@ export class SimulatedMachines implements SimulatedBrokers {
         { sequencer, upkeep },
       );
       return {
+        clock,
         metadata,
         logs,
         shared: logs,

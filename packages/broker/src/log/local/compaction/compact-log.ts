@@ -104,7 +104,9 @@ class LogCompaction {
         mappedTo,
         endOffset,
         nowMs: this.#nowMs,
-        deleteRetentionMs: Math.max(0, log.config.deleteRetentionMs),
+        // A delete horizon is a timestamp, so it counts from the real wall clock even while deletion lags.
+        deleteRetentionMs:
+          Math.max(0, log.config.deleteRetentionMs) + (log.context.clock.expiryLagMs?.() ?? 0),
         lastOfProducer: (producerId) => log.lastOfProducer(producerId),
         scratch: this.#scratch,
       });

@@ -1,0 +1,74 @@
+// Binds the checksum of each batch in an object to that object and to the batch's partition.
+//
+// Kafka's CRC proves that a batch is intact, but not that it is the batch that was requested. An object store
+// or proxy that returns the bytes of another object would pass it, and so would a flipped bit in the base
+// offset or leader epoch, which the CRC does not cover. So the CRC field of a stored batch is masked:
+//
+//   stored CRC = CRC xor mix(hash(object id, partition number), base offset, length, leader epoch)
+//
+// The reader removes the mask that it expects and then checks the CRC as usual. This needs no extra space,
+// and any range of whole batches can be verified.
+//
+// Invariants: only objects whose id ends in BOUND_SUFFIX are masked, so older objects stay readable. Batches
+// in PostgreSQL are never masked. The mask is a stored format and must never change.
+import { crc32 } from 'node:zlib';
+import {
+  BATCH_ATTRIBUTES_AT,
+  BATCH_CRC_AT,
+  BATCH_MAGIC_AT,
+  batchSizeInBytes,
+} from '@moldau/protocol/records/batch-header.ts';
+
+/** The last 40 bits of the id. The chance that an older, fully random id ends like this is 1 in 10^12. */
+export const BOUND_SUFFIX = 'b0c4ec5001';
+
+/** Copying smaller batches is cheaper than sending each header as a buffer of its own. */
+const MIN_SPLIT_BYTES = 4096;
+
+/** Batches of one partition. Each buffer holds whole batches. */
+export interface PartitionBatches {
+  readonly partition: number;
+  readonly buffers: readonly Uint8Array[];
+}
+
+/** The seed for `toggleMask`, or undefined if batches at this location are not masked. */
+export function maskSeed(object: string | undefined, partition: number): number | undefined {
+  return object?.endsWith(BOUND_SUFFIX) === true ? crc32(`${object} ${partition}`) : undefined;
+}
+
+/** Applies or removes the mask of the batch at `at`, in place. */
+export function toggleMask(bytes: Uint8Array, at: number, seed: number): void {
+  // FNV-1a. Each step is a bijection, so a different seed or one different byte always changes the mask.
+  let mask = seed;
+  for (let i = at; i < at + BATCH_MAGIC_AT; i++) mask = Math.imul(mask ^ bytes[i]!, 0x01000193);
+  for (let i = 0; i < 4; i++) bytes[at + BATCH_CRC_AT + i]! ^= mask >>> (24 - 8 * i);
+}
+
+/** The content of `object`. The input is not modified, because consumers may be reading it. */
+export function bindToObject(object: string, contents: readonly PartitionBatches[]): Uint8Array[] {
+  const body: Uint8Array[] = [];
+  for (const { partition, buffers } of contents) {
+    const seed = maskSeed(object, partition);
+    for (const buffer of buffers) {
+      if (seed === undefined) body.push(buffer);
+      else appendMasked(body, buffer, seed);
+    }
+  }
+  return body;
+}
+
+function appendMasked(body: Uint8Array[], buffer: Uint8Array, seed: number): void {
+  const starts: number[] = [];
+  for (let at = 0; at < buffer.length; at += batchSizeInBytes(buffer, at)) starts.push(at);
+  if (buffer.length < starts.length * MIN_SPLIT_BYTES) {
+    const copy = Buffer.from(buffer);
+    for (const at of starts) toggleMask(copy, at, seed);
+    body.push(copy);
+    return;
+  }
+  for (const [i, at] of starts.entries()) {
+    const header = Buffer.from(buffer.subarray(at, at + BATCH_ATTRIBUTES_AT));
+    toggleMask(header, 0, seed);
+    body.push(header, buffer.subarray(at + BATCH_ATTRIBUTES_AT, starts[i + 1]));
+  }
+}

@@ -1,0 +1,99 @@
+// Lets `moldau cluster status` ask every process to check its storage, through the `sessions` table.
+//
+//   status:   health_requested += 1  ............................>  waits for health_answered >= its request
+//   process:           sees the request, runs the check, stores health_problems and health_answered
+//
+// The processes run the check because they have the credentials and the network path that matter. The command
+// needs only PostgreSQL.
+//
+// Invariants: a stored result comes from a check that finished after the request was made.
+import type { Clock, Timer } from '@moldau/runtime';
+import { DatabaseError, type Database, type Statement } from '../../database/database.ts';
+import { HEALTH_VERSION } from '../../database/schema.ts';
+
+const POLL_MS = 1000;
+const RESULT_POLL_MS = 200;
+/** Covers a poll interval and a check that runs into its own time limit. */
+const RESULT_TIMEOUT_MS = 20_000;
+
+const PENDING: Statement = {
+  name: 'health_pending',
+  text: 'select health_requested as request from sessions where id = $1 and health_requested > health_answered',
+};
+const RESPOND: Statement = {
+  name: '',
+  text: 'update sessions set health_answered = $2, health_problems = $3 where id = $1',
+};
+const REQUEST: Statement = {
+  name: '',
+  text: `
+    update sessions set health_requested = health_requested + 1
+    where lease_end > clock_timestamp() and schema_version >= ${HEALTH_VERSION}
+    returning id, health_requested as request`,
+};
+const RESULTS: Statement = {
+  name: '',
+  text: `
+    select host, broker_ids as "brokerIds", case when health_answered >= request then health_problems end as problems
+    from unnest($1::text[], $2::bigint[]) as requests (id, request) join sessions using (id)
+    order by broker_ids`,
+};
+
+export interface HealthResult {
+  readonly host: string;
+  readonly brokerIds: readonly number[];
+  /** Null if the process did not respond in time. */
+  readonly problems: readonly string[] | null;
+}
+
+/**
+ * Asks all live processes and waits for their results.
+ *
+ * @throws DatabaseError (rejects)
+ */
+export async function requestHealth(database: Database, clock: Clock): Promise<readonly HealthResult[]> {
+  const requests = await database.query<{ id: string; request: number }>(REQUEST);
+  const values = [requests.map(({ id }) => id), requests.map(({ request }) => request)];
+  const deadlineMs = clock.monotonic() + RESULT_TIMEOUT_MS;
+  for (;;) {
+    const results = await database.query<HealthResult>(RESULTS, values);
+    if (results.every(({ problems }) => problems !== null) || clock.monotonic() >= deadlineMs) return results;
+    await new Promise<void>((resolve) => clock.setTimer(RESULT_POLL_MS, resolve));
+  }
+}
+
+export interface HealthResponderOptions {
+  readonly database: Database;
+  readonly clock: Clock;
+  /** The current session id. It changes when the process rejoins. */
+  session(): string;
+  /** Resolves to the problems found, and never rejects. */
+  check(): Promise<readonly string[]>;
+}
+
+/** Responds to requests until the returned function is called. */
+export function serveHealthRequests(options: HealthResponderOptions): () => void {
+  const { database, clock } = options;
+  let timer: Timer | undefined;
+  let stopped = false;
+  const poll = async (): Promise<void> => {
+    try {
+      const session = options.session();
+      const [pending] = await database.query<{ request: number }>(PENDING, [session]);
+      if (pending !== undefined)
+        await database.query(RESPOND, [session, pending.request, await options.check()]);
+    } catch (error) {
+      // Lease renewal reports outages.
+      if (!(error instanceof DatabaseError)) throw error;
+    }
+    schedule();
+  };
+  const schedule = (): void => {
+    if (!stopped) timer = clock.setTimer(POLL_MS, () => void poll());
+  };
+  schedule();
+  return () => {
+    stopped = true;
+    timer?.cancel();
+  };
+}

@@ -1,0 +1,54 @@
+// Replaces brokers that are gone for good in replica lists.
+//
+// All brokers share the same data, so a replica is only a broker that may become leader, and replacing one
+// moves no data. The substitute comes from the rack with the fewest replicas of the partition. Among those it
+// is the broker with the fewest replicas overall.
+//
+// Invariants: leaders and leader epochs do not change. The replication factor does not change: without a
+// substitute, the absent broker stays in the list.
+import type { MetadataChange } from '../image/change.ts';
+import type { MetadataImage } from '../image/image.ts';
+
+/** Brokers that are in a replica list and not running. */
+export function absentReplicas(image: MetadataImage): Set<number> {
+  const absent = new Set<number>();
+  for (const { partitions } of image.topics.values())
+    for (const { replicas } of partitions)
+      for (const id of replicas) if (!image.brokers.has(id)) absent.add(id);
+  return absent;
+}
+
+/** @param departed the brokers to replace. Those that are running are ignored. */
+export function replaceReplicas(image: MetadataImage, departed: ReadonlySet<number>): MetadataChange[] {
+  const { brokers, topics } = image;
+  const isDeparted = (id: number): boolean => departed.has(id) && !brokers.has(id);
+  const loads = new Map<number, number>();
+  const count = (id: number): void => void loads.set(id, (loads.get(id) ?? 0) + 1);
+  for (const { partitions } of topics.values())
+    for (const { replicas } of partitions) replicas.forEach(count);
+  const substituteFor = (replicas: readonly number[]): number | undefined => {
+    const inRack = (rack: string | null): number =>
+      replicas.filter((id) => brokers.get(id)?.rack === rack).length;
+    return [...brokers.values()]
+      .filter(({ id }) => !replicas.includes(id))
+      .sort((a, b) => inRack(a.rack) - inRack(b.rack) || (loads.get(a.id) ?? 0) - (loads.get(b.id) ?? 0))[0]
+      ?.id;
+  };
+  const changes: MetadataChange[] = [];
+  for (const { name, partitions } of topics.values()) {
+    for (const [partition, before] of partitions.entries()) {
+      let { replicas } = before;
+      for (const gone of before.replicas.filter(isDeparted)) {
+        const substitute = substituteFor(replicas);
+        if (substitute === undefined) break;
+        count(substitute);
+        // Appending keeps the substitute from becoming the preferred leader.
+        replicas = [...replicas.filter((id) => id !== gone), substitute];
+      }
+      if (replicas === before.replicas) continue;
+      const state = { ...before, replicas, isr: replicas.filter((id) => brokers.has(id)) };
+      changes.push({ kind: 'partition-changed', topic: name, partition, state });
+    }
+  }
+  return changes;
+}

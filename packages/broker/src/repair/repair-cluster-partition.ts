@@ -1,0 +1,201 @@
+// `moldau cluster repair`: finds the offsets of a partition that cannot be read and, on request, replaces them
+// so that the partition can be opened and consumed again (salvage-row.ts).
+//
+// It works beside running brokers. A leader that could not open the partition succeeds at its next attempt.
+//
+// Invariants: an outage is never taken for loss. Only a missing object, or bytes that fail verification
+// repeatedly, count as lost. A row is replaced only if it is unchanged. No object is written or deleted.
+import { ObjectStoreError, type Clock, type ObjectStore, type Random } from '@moldau/runtime';
+import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
+import type { Database, Queries, Statement } from '../database/database.ts';
+import { recordsMaxTimestamp } from '../log/batch-check.ts';
+import { packed } from '../log/cluster/merge-plan.ts';
+import { newObjectId, objectKey } from '../log/cluster/object-ids.ts';
+import { PostgresSequencer } from '../log/cluster/postgres-sequencer.ts';
+import type { FollowedPartition, Sequencer, StoredRow } from '../log/cluster/sequencer.ts';
+import { checkStoreIdentity } from '../log/cluster/store-identity.ts';
+import { verifiedRow } from '../log/cluster/stored-batches.ts';
+import { TurnSequencer } from '../log/cluster/turn-sequencer.ts';
+import { LogError } from '../log/partition-log.ts';
+import type { MetadataStore } from '../metadata/metadata-store.ts';
+import { openPostgresMetadataStore } from '../metadata/postgres/postgres-metadata-store.ts';
+import { silentLogger } from '../telemetry/logger.ts';
+import { salvageRow, type OffsetRange } from './salvage-row.ts';
+
+const ROW_LIMITS = { maxRows: 1000, maxBytes: 8 * 1024 * 1024 };
+/** Rebuilt rows are stored in PostgreSQL, where a row is always read as a whole. */
+const REBUILT_ROW_BYTES = 256 * 1024;
+
+const statement = (text: string): Statement => ({ name: '', text });
+/** Excludes merges, compaction and retention. */
+const LOCK = statement(
+  'select start_offset as start from partitions where id = $1 and not deleted for update',
+);
+const OVERLAPPING = statement(`
+  select base_offset as "baseOffset", next_offset as "nextOffset", object_id as object, length from batches
+  where partition_id = $1 and base_offset < $3 and next_offset > $2`);
+const DELETE = statement('delete from batches where partition_id = $1 and base_offset = $2');
+const INSERT = statement(`
+  insert into batches (partition_id, base_offset, next_offset, max_timestamp, length, position, bytes, level)
+  values ($1, $2, $3, $4, $5, 0, $6, $7)`);
+const RESIZE = statement('update partitions set bytes = bytes + $2 where id = $1');
+
+export interface RepairOptions {
+  readonly database: Database;
+  readonly objects: ObjectStore;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly topic: string;
+  readonly partition: number;
+  /** False: only report. */
+  readonly acceptDataLoss: boolean;
+}
+
+export interface LostOffsets extends OffsetRange {
+  readonly reason: string;
+}
+
+/**
+ * @returns the lost offsets, or undefined if there is no such partition
+ * @throws DatabaseError, MetadataError, ObjectStoreError (rejects). It is safe to run again.
+ */
+export async function repairClusterPartition(options: RepairOptions): Promise<LostOffsets[] | undefined> {
+  const { database, random, topic, partition } = options;
+  // In the wrong bucket every object would look lost.
+  await checkStoreIdentity(database, options.objects, random);
+  const metadata = await openPostgresMetadataStore({ ...options, logger: silentLogger(), onFatal: () => {} });
+  const tables = new PostgresSequencer(database);
+  try {
+    const topicId = metadata.image.topics.get(topic)?.id;
+    const sequencer = new TurnSequencer(tables, newObjectId(random));
+    // This also materializes the journal, so that all offsets are in rows.
+    const [found] = topicId === undefined ? [] : await sequencer.look([{ topicId, partition }]);
+    if (found === undefined) return undefined;
+    const lost = await repairRows(options, sequencer, found);
+    if (options.acceptDataLoss && lost.length > 0) await reopen(metadata, topic, partition);
+    return lost;
+  } finally {
+    tables.close();
+    await metadata.close();
+  }
+}
+
+async function repairRows(
+  options: RepairOptions,
+  sequencer: Sequencer,
+  found: FollowedPartition,
+): Promise<LostOffsets[]> {
+  const { database, objects, acceptDataLoss } = options;
+  const { number, snapshot } = found;
+  const lost: LostOffsets[] = [];
+  let leaderEpoch = 0;
+  for await (const row of rowsOf(sequencer, found)) {
+    const result = await examine(objects, number, row);
+    if (result.reason === undefined) {
+      leaderEpoch = result.lastEpoch ?? leaderEpoch;
+      continue;
+    }
+    const { bytes, reason } = result;
+    const known = snapshot?.epochs.findLast(({ startOffset }) => startOffset <= row.baseOffset);
+    leaderEpoch = Math.max(leaderEpoch, known?.epoch ?? 0);
+    const aborted = await sequencer.aborted(number, row.baseOffset, row.nextOffset, Number.MAX_SAFE_INTEGER);
+    const salvaged = salvageRow({ partition: number, row, bytes, leaderEpoch, aborted });
+    const isCurrent = await database.transaction(async (queries) => {
+      if (!(await lockIfUnchanged(queries, number, row))) return false;
+      if (acceptDataLoss) await replaceRow(queries, number, row, salvaged.batches);
+      return true;
+    });
+    if (isCurrent) lost.push(...salvaged.lost.map((range) => ({ ...range, reason })));
+    leaderEpoch = batchLeaderEpoch(salvaged.batches.at(-1)!, 0);
+  }
+  return lost;
+}
+
+/** All rows in order. Offsets without a row appear as a row that has neither an object nor bytes. */
+async function* rowsOf(sequencer: Sequencer, found: FollowedPartition): AsyncGenerator<StoredRow> {
+  const none = { object: undefined, bytes: undefined, parts: undefined, position: 0, length: 0 };
+  const gap = (baseOffset: number, nextOffset: number): StoredRow =>
+    ({ ...none, baseOffset, nextOffset, maxTimestamp: -1, level: 0 }) as const;
+  for (let offset = found.startOffset; offset < found.nextOffset;) {
+    const rows = await sequencer.rows(found.number, offset, ROW_LIMITS);
+    if (rows.length === 0) {
+      yield gap(offset, found.nextOffset);
+      return;
+    }
+    for (const row of rows) {
+      if (row.baseOffset > offset) yield gap(offset, row.baseOffset);
+      yield row;
+      offset = row.nextOffset;
+    }
+  }
+}
+
+type Examined =
+  | { readonly reason: undefined; readonly lastEpoch: number | undefined }
+  | { readonly reason: string; readonly bytes: Uint8Array };
+
+async function examine(objects: ObjectStore, partition: number, row: StoredRow): Promise<Examined> {
+  const { object, position: start, length } = row;
+  const nothing = new Uint8Array();
+  if (object === undefined && row.bytes === undefined)
+    return { reason: 'no row in PostgreSQL', bytes: nothing };
+  try {
+    const { bytes, starts } = await verifiedRow({ objects }, partition, row, row.bytes);
+    const last = starts.at(-1);
+    return { reason: undefined, lastEpoch: last === undefined ? undefined : batchLeaderEpoch(bytes, last) };
+  } catch (error) {
+    if (error instanceof ObjectStoreError && error.code === 'NOT_FOUND')
+      return { reason: `object ${objectKey(object!)} is missing`, bytes: nothing };
+    if (!(error instanceof LogError)) throw error;
+    if (object === undefined) return { reason: 'the row in PostgreSQL is corrupt', bytes: row.bytes! };
+    const bytes = await objects.get(objectKey(object), { start, length });
+    return { reason: `object ${objectKey(object)} is corrupt`, bytes };
+  }
+}
+
+async function lockIfUnchanged(queries: Queries, partition: number, row: StoredRow): Promise<boolean> {
+  const [locked] = await queries.query<{ start: number }>(LOCK, [partition]);
+  if (locked === undefined || locked.start >= row.nextOffset) return false;
+  type Current = Pick<StoredRow, 'baseOffset' | 'nextOffset' | 'length'> & { object: string | null };
+  const [current] = await queries.query<Current>(OVERLAPPING, [partition, row.baseOffset, row.nextOffset]);
+  if (current === undefined) return row.length === 0;
+  const { baseOffset, nextOffset, length, object } = current;
+  const isSameRange = baseOffset === row.baseOffset && nextOffset === row.nextOffset;
+  return isSameRange && length === row.length && (object ?? undefined) === row.object;
+}
+
+async function replaceRow(
+  queries: Queries,
+  partition: number,
+  row: StoredRow,
+  batches: readonly Uint8Array[],
+): Promise<void> {
+  await queries.query(DELETE, [partition, row.baseOffset]);
+  let addedBytes = -row.length;
+  for (const group of packed(batches, REBUILT_ROW_BYTES)) {
+    const bytes = Buffer.concat(group);
+    const newest = group.reduce((max, batch) => Math.max(max, recordsMaxTimestamp(batch, 0)), -1);
+    await queries.query(INSERT, [
+      partition,
+      batchBaseOffset(bytes, 0),
+      batchLastOffset(group.at(-1)!, 0) + 1,
+      // A row without a timestamp would hold up retention.
+      newest >= 0 ? newest : row.maxTimestamp,
+      bytes.length,
+      bytes,
+      row.level,
+    ]);
+    addedBytes += bytes.length;
+  }
+  await queries.query(RESIZE, [partition, addedBytes]);
+}
+
+/** A new epoch makes the leader reload the partition's size, and resume merging and compaction. */
+function reopen(metadata: MetadataStore, topic: string, partition: number): Promise<void> {
+  return metadata.propose((image) => {
+    const before = image.topics.get(topic)?.partitions[partition];
+    if (before === undefined) return { changes: [], answer: undefined };
+    const state = { ...before, leaderEpoch: before.leaderEpoch + 1 };
+    return { changes: [{ kind: 'partition-changed', topic, partition, state }], answer: undefined };
+  });
+}

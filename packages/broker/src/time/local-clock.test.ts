@@ -1,0 +1,72 @@
+// The whole broker on a single node whose clock jumps past every retention period.
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { errorName } from '@moldau/protocol/generated/errors.ts';
+import { sequenced } from '../testing/batches.ts';
+import { createTopic, newProducerId, produce, readAll } from '../testing/calls.ts';
+import { commitOffset, committedOffset, findCoordinator } from '../testing/group-calls.ts';
+import { simulate, type SimulatedCluster } from '../testing/simulated-cluster.ts';
+import { initialized, transactionCoordinator, transactionState } from '../testing/transaction-calls.ts';
+
+const JUMP_MS = 8 * 86_400_000;
+const DELAY_MS = 60_000;
+const SETTINGS = [
+  `moldau.clock.jump.delay.ms=${DELAY_MS}`,
+  'log.retention.check.interval.ms=5000',
+  'offsets.retention.check.interval.ms=5000',
+  'producer.id.expiration.check.interval.ms=5000',
+  'transaction.remove.expired.transaction.cleanup.interval.ms=5000',
+];
+const KEPT = { records: 1, offset: 1, transaction: 'Empty', knowsProducer: true };
+const DELETED = { records: 0, offset: -1, transaction: 'TRANSACTIONAL_ID_NOT_FOUND', knowsProducer: false };
+
+/** Creates one of everything that expires, and returns a function that shows what is left. */
+async function populate(cluster: SimulatedCluster): Promise<() => Promise<typeof KEPT>> {
+  const client = await cluster.connect();
+  await createTopic(client, 't');
+  const producerId = await newProducerId(client);
+  await produce(client, 't', sequenced(['a'], producerId, 0));
+  await findCoordinator(client, 'g');
+  await cluster.sleep(100);
+  await commitOffset(client, { groupId: 'g', memberId: '', generationId: -1 }, 't', 0, 1);
+  await initialized(cluster, await transactionCoordinator(cluster, client, 'tx'), 'tx');
+  return async () => {
+    const again = await cluster.connect();
+    const records = (await readAll(again, 't')).length;
+    // A known producer cannot skip sequence numbers. Asking changes nothing while it is known.
+    const { errorCode } = await produce(again, 't', sequenced(['b'], producerId, 5));
+    return {
+      records,
+      offset: (await committedOffset(again, 'g', 't', 0)).offset,
+      transaction: await transactionState(again, 'tx'),
+      knowsProducer: errorName(errorCode) === 'OUT_OF_ORDER_SEQUENCE_NUMBER',
+    };
+  };
+}
+
+describe('a clock that jumps eight days forward', () => {
+  for (const stop of ['none', 'stop', 'powerCut'] as const) {
+    it(`delays all expiry and logs why (restart: ${stop})`, () =>
+      simulate({ settings: SETTINGS }, async (cluster) => {
+        const remaining = await populate(cluster);
+        if (stop !== 'none') await cluster[stop]();
+        cluster.scheduler.clock.jump(JUMP_MS);
+        if (stop !== 'none') await cluster.start();
+        await cluster.sleep(DELAY_MS / 2);
+        assert.deepEqual(await remaining(), KEPT);
+        assert.match(cluster.logged.join('\n'), /"clock.jumped","cause"/);
+        await cluster.sleep(DELAY_MS);
+        assert.deepEqual(await remaining(), DELETED);
+      }));
+  }
+
+  it('deletes nothing if it is corrected within the delay', () =>
+    simulate({ settings: SETTINGS }, async (cluster) => {
+      const remaining = await populate(cluster);
+      cluster.scheduler.clock.jump(JUMP_MS);
+      await cluster.sleep(DELAY_MS / 2);
+      cluster.scheduler.clock.jump(-JUMP_MS);
+      await cluster.sleep(2 * DELAY_MS);
+      assert.deepEqual(await remaining(), KEPT);
+    }));
+});
