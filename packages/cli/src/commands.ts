@@ -144,6 +144,14 @@ export const COMMANDS: CommandTable = {
         summary: 'processes, leases, leaders, rows, objects, cost',
         add: async (parent) => (await import('./cluster/status.ts')).addClusterStatus(parent),
       },
+      decommission: {
+        summary: 'remove a stopped broker for good',
+        add: async (parent) => (await import('./cluster/decommission.ts')).addClusterDecommission(parent),
+      },
+      repair: {
+        summary: 'put a partition with lost objects back into service',
+        add: async (parent) => (await import('./cluster/repair.ts')).addClusterRepair(parent),
+      },
     },
   },
   connect: {

@@ -1,56 +1,41 @@
 // `moldau cluster status`: who takes part in a cluster, who leads, and what its records take and cost. It asks PostgreSQL, not the brokers.
 
-import { Option, type Command } from 'commander';
+import type { Command } from 'commander';
 import type { ClusterStatus, ProcessStatus } from '@moldau/broker/status/cluster-status.ts';
-import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { localCommand, runs } from '../command/client-command.ts';
-import { notFound, usageFailure } from '../command/command-failure.ts';
+import { EXIT } from '../command/exit-code.ts';
 import type { View } from '../output/output.ts';
 import { bytesText, countText, durationText, timeText } from '../output/number-text.ts';
+import { clusterOption, withClusterDatabase } from './cluster-database.ts';
 
 /** Amazon's list prices for S3 Standard in us-east-1, in dollars. */
 const PRICE = { putsBy1000: 0.005, gigabyteMonth: 0.023 };
 
 interface StatusOptions {
   readonly cluster?: string;
+  readonly probe: boolean;
 }
 
 export function addClusterStatus(parent: Command): void {
   localCommand(parent, 'status')
     .description(
-      'Show the processes of a cluster with their leases, the brokers with what they lead, and what the records take in PostgreSQL and in the object store.',
+      'Show the processes of a cluster with their leases, the brokers with what they lead, and what the records take in PostgreSQL and in the object store. Each broker tests its write and read paths. Exits with 1 if there is a problem.',
     )
-    .addOption(
-      new Option('--cluster <url>', 'the PostgreSQL of the cluster, postgres://user@host/database').env(
-        'MOLDAU_CLUSTER',
-      ),
-    )
+    .addOption(clusterOption())
+    .option('--no-probe', 'only read PostgreSQL: do not have the brokers test their write and read paths')
     .action(
-      runs<StatusOptions>(async ({ output }, { cluster }) => {
-        if (cluster === undefined)
-          throw usageFailure('Which cluster?', 'Name its PostgreSQL with --cluster or MOLDAU_CLUSTER.');
-        await output.show(shown(await read(cluster)));
+      runs<StatusOptions>(async ({ output }, { cluster, probe }) => {
+        const { clusterStatus } = await import('@moldau/broker/status/cluster-status.ts');
+        const { probeProblems, statusProblems } = await import('@moldau/broker/status/cluster-problems.ts');
+        return withClusterDatabase(cluster, async ({ database, clock, random }) => {
+          const probed = probe ? await probeProblems(database, clock) : [];
+          const status = (await clusterStatus(database, { clock, random }))!;
+          const problems = [...statusProblems(status), ...probed];
+          await output.show(shown(status, problems));
+          return problems.length > 0 ? EXIT.failed : EXIT.ok;
+        });
       }),
     );
-}
-
-async function read(url: string): Promise<ClusterStatus> {
-  const { openPostgres } = await import('@moldau/broker/database/postgres-database.ts');
-  const { clusterStatus } = await import('@moldau/broker/status/cluster-status.ts');
-  const clock = new NodeClock({ holdsProcess: true });
-  const database = await openPostgres({ url, clock });
-  try {
-    const status = await clusterStatus(database, { clock, random: new NodeRandom() });
-    if (status === undefined)
-      throw notFound(
-        `There is no cluster in PostgreSQL ${database.name}.`,
-        'The first "moldau serve --cluster" makes one.',
-      );
-    return status;
-  } finally {
-    await database.close();
-  }
 }
 
 function unopenedText({
@@ -62,14 +47,14 @@ function unopenedText({
   return `${countText(unopened)}: ${unopenedNames.join(', ')}${unopened > unopenedNames.length ? ', ...' : ''}`;
 }
 
-function shown(status: ClusterStatus): View {
+function shown(status: ClusterStatus, problems: readonly string[]): View {
   const { storage, processes } = status;
   const putsUsd = (storage.objectsWritten / 1000) * PRICE.putsBy1000;
   const monthUsd = ((storage.bytes - storage.inlineBytes) / 1e9) * PRICE.gigabyteMonth;
   const since = storage.countedSinceMs === null ? '' : ` since ${timeText(storage.countedSinceMs)}`;
   const right = { align: 'right' } as const;
   return {
-    data: { ...status, cost: { writtenObjectsUsd: putsUsd, storageUsdAMonth: monthUsd } },
+    data: { ...status, problems, cost: { writtenObjectsUsd: putsUsd, storageUsdAMonth: monthUsd } },
     tables: [
       {
         columns: [
@@ -109,6 +94,7 @@ function shown(status: ClusterStatus): View {
           ['storage', `$${monthUsd.toFixed(2)} a month, at Amazon's list price`],
         ],
       },
+      ...(problems.length > 0 ? [problems.map((problem) => `✗ ${problem}`).join('\n')] : []),
     ],
   };
 }

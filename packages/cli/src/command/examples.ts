@@ -48,6 +48,8 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'connect restart': ['moldau connect restart archive'],
   'connect delete': ['moldau connect delete archive'],
   'cluster status': ['moldau cluster status --cluster postgres://moldau@db.example/moldau -o json'],
+  'cluster decommission': ['moldau cluster decommission 3 --cluster postgres://moldau@db.example/moldau'],
+  'cluster repair': ['moldau cluster repair orders 3', 'moldau cluster repair orders 3 --accept-data-loss'],
   'transactions list': ['moldau transactions list --hanging'],
   'transactions describe': ['moldau transactions describe payments-1'],
   'transactions abort': [

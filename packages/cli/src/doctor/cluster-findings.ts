@@ -3,7 +3,7 @@
 import { countOf } from '../output/number-text.ts';
 import type { TopicInfo } from '@moldau/client/cluster/cluster.ts';
 import { isOutOfService } from '../topics/out-of-service.ts';
-import { failure, ok, warning, type Finding } from './finding.ts';
+import { failure, ok, skipped, warning, type Finding } from './finding.ts';
 
 /** Records that far in the future are taken for a wrong clock, in ms. */
 const CLOCK_TOLERANCE_MS = 60_000;
@@ -61,6 +61,30 @@ function named(partitions: readonly { readonly place: string }[]): string {
     .slice(0, MOST_NAMES)
     .map(({ place }) => place)
     .join(', ')}${more}`;
+}
+
+export interface BrokerStorage {
+  readonly broker: number;
+  /** Why DescribeLogDirs failed as a whole. */
+  readonly error: { readonly code?: string | undefined; readonly message: string } | undefined;
+  readonly logDirs: readonly {
+    readonly path: string;
+    readonly usableBytes: number;
+    readonly error: unknown;
+  }[];
+}
+
+export function storageFindings(brokers: readonly BrokerStorage[]): readonly Finding[] {
+  const advice = 'The broker log names the cause. In a cluster, "moldau cluster status" shows it too.';
+  const findings = brokers.flatMap(({ broker, error, logDirs }) => {
+    if (error?.code === 'CLUSTER_AUTHORIZATION_FAILED' || error?.code === 'UNSUPPORTED_BY_BROKER')
+      return [skipped('writes', `broker ${broker}: ${error.message}`)];
+    if (error !== undefined) return [failure('writes', `broker ${broker}: ${error.message}`, advice)];
+    const failed = logDirs.filter((logDir) => logDir.error !== undefined).map(({ path }) => path);
+    if (failed.length === 0) return spaceFindings(broker, logDirs);
+    return [failure('storage', `broker ${broker} reports a storage error for ${failed.join(', ')}`, advice)];
+  });
+  return findings.length > 0 ? findings : [ok('writes', 'every broker reports working storage')];
 }
 
 /** Nothing where there is room, or where the broker does not tell (-1). */

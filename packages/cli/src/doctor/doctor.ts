@@ -1,6 +1,6 @@
 // `moldau doctor`: the way to every broker, step by step, and what the cluster says of itself. Each finding says what to do.
 //
-//   bootstrap addresses ──DNS, TCP, TLS, first request──> log-in, metadata ──> advertised addresses ──the same──> partitions, clocks
+//   bootstrap addresses ──DNS, TCP, TLS, first request──> log-in, metadata ──> advertised addresses ──the same──> partitions, storage, reads, clocks
 
 import type { Command } from 'commander';
 import type { BrokerInfo, TopicInfo } from '@moldau/client/cluster/cluster.ts';
@@ -14,9 +14,10 @@ import type { Look, Terminal } from '../output/terminal.ts';
 import { isOutOfService } from '../topics/out-of-service.ts';
 import { gather } from '../values/count.ts';
 import { advertisedFinding, sharedAddressFindings } from './address-findings.ts';
-import { clockFinding, partitionFindings, spaceFindings } from './cluster-findings.ts';
+import { clockFinding, partitionFindings, storageFindings } from './cluster-findings.ts';
 import { failure, ok, skipped, type Finding, type Verdict } from './finding.ts';
 import { probeAddress } from './probe-address.ts';
+import { readFinding } from './read-findings.ts';
 
 /** Each step to an address may take so long, in ms. */
 const STEP_TIMEOUT_MS = 5000;
@@ -31,7 +32,7 @@ interface DoctorOptions {
 export function addDoctor(parent: Command): void {
   clientCommand(parent, 'doctor')
     .description(
-      'Check the way to every broker (address, DNS, TCP, TLS, log-in) and the cluster (leaders, storage, clocks, versions), or with --data the files of a stopped broker. Each finding says what to do. Ends with 1 where something is wrong.',
+      'Check the way to every broker (address, DNS, TCP, TLS, log-in) and the cluster (leaders, storage writes, reads, clocks, versions), or with --data the files of a stopped broker. Each finding says what to do. Ends with 1 where something is wrong.',
     )
     .option(
       '--data <folder>',
@@ -112,20 +113,31 @@ async function examineCluster(
     if (known.has(`${broker.host}:${broker.port}`)) continue;
     findings.push(...(await probeAddress(broker.host, broker.port, tls, step)).findings);
   }
+  const [storage, reads] = await Promise.all([storageChecks(context), readFinding(context, topics)]);
   findings.push(
     ...partitionFindings(topics),
-    ...(await space(context)),
-    await clocks(context, topics),
+    ...storage,
+    reads,
+    // This check reads records too, so it would only wait for its timeout.
+    reads.verdict === 'failure'
+      ? skipped('clocks', 'records are not readable')
+      : await clocks(context, topics),
     ...(await versions(context)),
   );
   return findings;
 }
 
-/** Who may not ask is told nothing of it. */
-async function space(context: CommandContext): Promise<readonly Finding[]> {
+/** A Moldau cluster tests its write path when it receives DescribeLogDirs. */
+async function storageChecks(context: CommandContext): Promise<readonly Finding[]> {
   const { logDirs } = await context.admin();
-  const answers = await logDirs.describe('all', { ...context.call, partitions: [] }).catch(() => []);
-  return [...answers].flatMap(({ item, value = [] }) => spaceFindings(item, value));
+  const results = [...(await logDirs.describe('all', { ...context.call, partitions: [] }))];
+  return storageFindings(
+    results.map(({ item, value, error }) => ({
+      broker: item,
+      logDirs: value ?? [],
+      error: error && explain(error),
+    })),
+  );
 }
 
 async function clocks(context: CommandContext, topics: readonly TopicInfo[]): Promise<Finding> {
@@ -190,7 +202,8 @@ function viewOf(findings: readonly Finding[], terminal: Terminal): View {
   });
   const count = (verdict: Verdict): number => findings.filter((each) => each.verdict === verdict).length;
   const [failures, warnings] = [count('failure'), count('warning')];
-  const summary =
-    failures + warnings === 0 ? 'Everything is well.' : `${failures} wrong, ${warnings} to look at.`;
+  const clean =
+    count('skipped') === 0 ? 'Everything is well.' : 'No problem found, but some checks were skipped.';
+  const summary = failures + warnings === 0 ? clean : `${failures} wrong, ${warnings} to look at.`;
   return { data: findings, tables: [[...lines, '', summary].join('\n')] };
 }

@@ -1,0 +1,74 @@
+// `moldau cluster repair`: shows the offsets of a partition that are lost, and on request skips them so that
+// the partition is served again.
+
+import { Option, type Command } from 'commander';
+import type { LostOffsets } from '@moldau/broker/repair/repair-cluster-partition.ts';
+import { localCommand, runs } from '../command/client-command.ts';
+import { notFound, usageFailure } from '../command/command-failure.ts';
+import { EXIT } from '../command/exit-code.ts';
+import { countOf } from '../output/number-text.ts';
+import type { View } from '../output/output.ts';
+import { countFrom } from '../values/count.ts';
+import { clusterOption, withClusterDatabase } from './cluster-database.ts';
+
+interface RepairOptions {
+  readonly cluster?: string;
+  readonly bucket?: string;
+  readonly s3Endpoint?: string;
+  readonly acceptDataLoss?: boolean;
+}
+
+export function addClusterRepair(parent: Command): void {
+  localCommand(parent, 'repair')
+    .description(
+      'Read a whole partition and show the offsets whose object is missing or corrupt. With --accept-data-loss, skip those offsets for good so that the partition is served again. Brokers may keep running. Exits with 1 while offsets are unreadable.',
+    )
+    .argument('<topic>', 'the topic')
+    .argument('<partition>', 'the partition number', countFrom(0))
+    .addOption(clusterOption())
+    .addOption(
+      new Option('--bucket <url>', 'the bucket of the cluster, s3://name/prefix').env('MOLDAU_BUCKET'),
+    )
+    .option('--s3-endpoint <url>', "an S3-compatible store that is not Amazon's")
+    .option('--accept-data-loss', 'replace the lost offsets with empty batches; this cannot be undone')
+    .action(
+      runs<RepairOptions>(async ({ output }, options, topic: string, partition: number) => {
+        const lost = await repair(options, topic, partition);
+        const name = `${topic}-${partition}`;
+        if (lost === undefined) throw notFound(`The cluster has no partition ${name}.`);
+        const repaired = options.acceptDataLoss === true && lost.length > 0;
+        await output.show(view(name, lost, repaired));
+        return lost.length === 0 || repaired ? EXIT.ok : EXIT.failed;
+      }),
+    );
+}
+
+async function repair(
+  { cluster, bucket, s3Endpoint: endpoint, acceptDataLoss = false }: RepairOptions,
+  topic: string,
+  partition: number,
+): Promise<LostOffsets[] | undefined> {
+  if (bucket === undefined) throw usageFailure('Which bucket?', 'Name it with --bucket or MOLDAU_BUCKET.');
+  const { openBucket } = await import('@moldau/runtime/node/open-bucket.ts');
+  const { repairClusterPartition } = await import('@moldau/broker/repair/repair-cluster-partition.ts');
+  return withClusterDatabase(cluster, async (deps) => {
+    const objects = await openBucket({ ...deps, bucket, endpoint, isInUse: true });
+    try {
+      return await repairClusterPartition({ ...deps, objects, topic, partition, acceptDataLoss });
+    } finally {
+      objects.close();
+    }
+  });
+}
+
+function view(name: string, lost: readonly LostOffsets[], repaired: boolean): View {
+  const data = { partition: name, lost, repaired };
+  if (lost.length === 0)
+    return { data, tables: [`Every offset of ${name} is readable. Nothing was changed.`] };
+  const total = lost.reduce((sum, { firstOffset, lastOffset }) => sum + lastOffset - firstOffset + 1, 0);
+  const summary = repaired
+    ? `${name} is repaired. Consumers skip ${countOf(total, 'offset')}. If the topic has transactions, check "moldau transactions list --hanging".`
+    : `${countOf(total, 'offset')} of ${name} cannot be read. Nothing was changed. Restore the objects, or run again with --accept-data-loss.`;
+  const rows = lost.map(({ firstOffset, lastOffset, reason }) => [firstOffset, lastOffset, reason]);
+  return { data, tables: [{ columns: ['first offset', 'last offset', 'reason'], rows }, summary] };
+}
