@@ -22,6 +22,6 @@ test('all codes from -1 on are there, once', () => {
   const codes = Object.values(ErrorCode);
   assert.deepEqual(
     [...codes].sort((a, b) => a - b),
-    Array.from({ length: 135 }, (_, i) => i - 1),
+    Array.from({ length: 138 }, (_, i) => i - 1),
   );
 });

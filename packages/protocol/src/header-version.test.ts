@@ -24,13 +24,13 @@ test('ApiVersions is answered with header v0 always', () => {
 });
 
 test('an API that does not exist has the plain headers', () => {
-  for (const key of [-1, 93, 1.5, 32767]) {
+  for (const key of [-1, 95, 1.5, 32767]) {
     assert.deepEqual([requestHeaderVersion(key, 0), responseHeaderVersion(key, 0)], [1, 0]);
   }
 });
 
-test('the table holds the 93 APIs, each at its key', () => {
-  assert.equal(APIS.length, 93);
+test('the table holds the 95 APIs, each at its key', () => {
+  assert.equal(APIS.length, 95);
   for (const [key, api] of APIS.entries()) {
     assert.equal(api.key, key);
     assert.equal(ApiKey[api.name], key);

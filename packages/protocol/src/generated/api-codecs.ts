@@ -441,4 +441,16 @@ export const API_CODECS: Readonly<Record<number, () => Promise<ApiCodecs>>> = {
       await import('./delete-share-group-offsets.ts');
     return { request, response };
   },
+  93: async () => {
+    const {
+      streamsGroupTopologyDescriptionUpdateRequest: request,
+      streamsGroupTopologyDescriptionUpdateResponse: response,
+    } = await import('./streams-group-topology-description-update.ts');
+    return { request, response };
+  },
+  94: async () => {
+    const { unregisterControllerRequest: request, unregisterControllerResponse: response } =
+      await import('./unregister-controller.ts');
+    return { request, response };
+  },
 };

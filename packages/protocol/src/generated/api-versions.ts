@@ -10,12 +10,16 @@ import type { Writer } from '../writer.ts';
 import { countUnknownTags, defineCodec, refuseUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 
-/** ApiVersionsRequest, versions 0 to 4. */
+/** ApiVersionsRequest, versions 0 to 5. */
 export interface ApiVersionsRequest {
   /** Versions 3+; left out of others. */
   clientSoftwareName: string;
   /** Versions 3+; left out of others. */
   clientSoftwareVersion: string;
+  /** Versions 5+; left out of others. */
+  clusterId: string | null;
+  /** Versions 5+; left out of others. */
+  nodeId: number;
   /** Tagged fields that this schema does not know, when there are any. */
   unknownTaggedFields?: UnknownTaggedField[];
 }
@@ -25,6 +29,8 @@ export function newApiVersionsRequest(init: Partial<ApiVersionsRequest> = {}): A
   const m: ApiVersionsRequest = {
     clientSoftwareName: init.clientSoftwareName ?? '',
     clientSoftwareVersion: init.clientSoftwareVersion ?? '',
+    clusterId: init.clusterId ?? null,
+    nodeId: init.nodeId ?? -1,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -34,7 +40,7 @@ export const apiVersionsRequest: Codec<ApiVersionsRequest> = defineCodec(
   'ApiVersionsRequest',
   18,
   0,
-  4,
+  5,
   3,
   readApiVersionsRequest,
   writeApiVersionsRequest,
@@ -44,6 +50,8 @@ function readApiVersionsRequest(r: Reader, v: number): ApiVersionsRequest {
   const m: ApiVersionsRequest = {
     clientSoftwareName: v >= 3 ? r.compactString('clientSoftwareName') : '',
     clientSoftwareVersion: v >= 3 ? r.compactString('clientSoftwareVersion') : '',
+    clusterId: v >= 5 ? r.compactNullableString('clusterId') : null,
+    nodeId: v >= 5 ? r.int32('nodeId') : -1,
   };
   if (v >= 3) {
     const unknown = r.unknownTags();
@@ -59,6 +67,12 @@ function writeApiVersionsRequest(w: Writer, m: ApiVersionsRequest, v: number): v
   if (v >= 3) {
     w.compactString(m.clientSoftwareVersion, 'clientSoftwareVersion');
   }
+  if (v >= 5) {
+    w.compactNullableString(m.clusterId, 'clusterId');
+  }
+  if (v >= 5) {
+    w.int32(m.nodeId, 'nodeId');
+  }
   if (v >= 3) {
     w.unknownTags(m.unknownTaggedFields);
   } else {
@@ -66,7 +80,7 @@ function writeApiVersionsRequest(w: Writer, m: ApiVersionsRequest, v: number): v
   }
 }
 
-/** ApiVersionsResponse, versions 0 to 4. */
+/** ApiVersionsResponse, versions 0 to 5. */
 export interface ApiVersionsResponse {
   errorCode: number;
   apiKeys: ApiVersion[];
@@ -160,7 +174,7 @@ export const apiVersionsResponse: Codec<ApiVersionsResponse> = defineCodec(
   'ApiVersionsResponse',
   18,
   0,
-  4,
+  5,
   3,
   readApiVersionsResponse,
   writeApiVersionsResponse,

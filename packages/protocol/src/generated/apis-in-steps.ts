@@ -92,4 +92,8 @@ export const APIS_IN_STEPS: Readonly<Record<number, () => Promise<ApiInSteps>>> 
     (await import('./in-steps/describe-share-group-offsets.ts')).describeShareGroupOffsetsInSteps,
   91: async () => (await import('./in-steps/alter-share-group-offsets.ts')).alterShareGroupOffsetsInSteps,
   92: async () => (await import('./in-steps/delete-share-group-offsets.ts')).deleteShareGroupOffsetsInSteps,
+  93: async () =>
+    (await import('./in-steps/streams-group-topology-description-update.ts'))
+      .streamsGroupTopologyDescriptionUpdateInSteps,
+  94: async () => (await import('./in-steps/unregister-controller.ts')).unregisterControllerInSteps,
 };

@@ -10,7 +10,7 @@ import type { Writer } from '../writer.ts';
 import { defineCodec, refuseUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 
-/** DeleteGroupsRequest, versions 0 to 2. */
+/** DeleteGroupsRequest, versions 0 to 3. */
 export interface DeleteGroupsRequest {
   groupsNames: string[];
   /** Tagged fields that this schema does not know, when there are any. */
@@ -30,7 +30,7 @@ export const deleteGroupsRequest: Codec<DeleteGroupsRequest> = defineCodec(
   'DeleteGroupsRequest',
   42,
   0,
-  2,
+  3,
   2,
   readDeleteGroupsRequest,
   writeDeleteGroupsRequest,
@@ -65,7 +65,7 @@ function writeDeleteGroupsRequest(w: Writer, m: DeleteGroupsRequest, v: number):
   }
 }
 
-/** DeleteGroupsResponse, versions 0 to 2. */
+/** DeleteGroupsResponse, versions 0 to 3. */
 export interface DeleteGroupsResponse {
   throttleTimeMs: number;
   results: DeletableGroupResult[];
@@ -76,6 +76,8 @@ export interface DeleteGroupsResponse {
 export interface DeletableGroupResult {
   groupId: string;
   errorCode: number;
+  /** Versions 3+; left out of others. */
+  errorMessage: string | null;
   /** Tagged fields that this schema does not know, when there are any. */
   unknownTaggedFields?: UnknownTaggedField[];
 }
@@ -95,6 +97,7 @@ export function newDeletableGroupResult(init: Partial<DeletableGroupResult> = {}
   const m: DeletableGroupResult = {
     groupId: init.groupId ?? '',
     errorCode: init.errorCode ?? 0,
+    errorMessage: init.errorMessage ?? null,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -104,7 +107,7 @@ export const deleteGroupsResponse: Codec<DeleteGroupsResponse> = defineCodec(
   'DeleteGroupsResponse',
   42,
   0,
-  2,
+  3,
   2,
   readDeleteGroupsResponse,
   writeDeleteGroupsResponse,
@@ -146,6 +149,7 @@ function readDeletableGroupResult(r: Reader, v: number): DeletableGroupResult {
   const m: DeletableGroupResult = {
     groupId: v >= 2 ? r.compactString('groupId') : r.string('groupId'),
     errorCode: r.int16('errorCode'),
+    errorMessage: v >= 3 ? r.compactNullableString('errorMessage') : null,
   };
   if (v >= 2) {
     const unknown = r.unknownTags();
@@ -176,6 +180,9 @@ function writeDeletableGroupResult(w: Writer, m: DeletableGroupResult, v: number
     w.string(m.groupId, 'groupId');
   }
   w.int16(m.errorCode, 'errorCode');
+  if (v >= 3) {
+    w.compactNullableString(m.errorMessage, 'errorMessage');
+  }
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {

@@ -275,6 +275,12 @@ export const ErrorCode = {
   STREAMS_TOPOLOGY_FENCED: 132,
   /** The broker holds as many share sessions as it may: try again later. */
   SHARE_SESSION_LIMIT_REACHED: 133,
+  /** The broker could not delete the group. The error message has the cause. */
+  GROUP_DELETION_FAILED: 134,
+  /** The broker could not store the topology description. */
+  STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED: 135,
+  /** No controller is registered with this id. */
+  CONTROLLER_ID_NOT_REGISTERED: 136,
 } as const;
 
 export type ErrorName = keyof typeof ErrorCode;
@@ -416,6 +422,9 @@ const NAMES: ReadonlyMap<number, ErrorName> = new Map<number, ErrorName>([
   [131, 'STREAMS_INVALID_TOPOLOGY_EPOCH'],
   [132, 'STREAMS_TOPOLOGY_FENCED'],
   [133, 'SHARE_SESSION_LIMIT_REACHED'],
+  [134, 'GROUP_DELETION_FAILED'],
+  [135, 'STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED'],
+  [136, 'CONTROLLER_ID_NOT_REGISTERED'],
 ]);
 
 const MESSAGES: ReadonlyMap<number, string> = new Map<number, string>([
@@ -563,6 +572,9 @@ const MESSAGES: ReadonlyMap<number, string> = new Map<number, string>([
   [131, "The topology's epoch is not valid."],
   [132, "The topology's epoch is older than the group's."],
   [133, 'The broker holds as many share sessions as it may: try again later.'],
+  [134, 'The broker could not delete the group. The error message has the cause.'],
+  [135, 'The broker could not store the topology description.'],
+  [136, 'No controller is registered with this id.'],
 ]);
 
 const RETRIABLE: ReadonlySet<number> = new Set([

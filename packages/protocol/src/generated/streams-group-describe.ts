@@ -7,13 +7,15 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec } from '../codec.ts';
+import { defineCodec, notInVersion } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 
-/** StreamsGroupDescribeRequest, version 0. */
+/** StreamsGroupDescribeRequest, versions 0 to 1. */
 export interface StreamsGroupDescribeRequest {
   groupIds: string[];
   includeAuthorizedOperations: boolean;
+  /** Versions 1+; an error in others. */
+  includeTopologyDescription: boolean;
   /** Tagged fields that this schema does not know, when there are any. */
   unknownTaggedFields?: UnknownTaggedField[];
 }
@@ -25,6 +27,7 @@ export function newStreamsGroupDescribeRequest(
   const m: StreamsGroupDescribeRequest = {
     groupIds: init.groupIds ?? [],
     includeAuthorizedOperations: init.includeAuthorizedOperations ?? false,
+    includeTopologyDescription: init.includeTopologyDescription ?? false,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -34,30 +37,36 @@ export const streamsGroupDescribeRequest: Codec<StreamsGroupDescribeRequest> = d
   'StreamsGroupDescribeRequest',
   89,
   0,
-  0,
+  1,
   0,
   readStreamsGroupDescribeRequest,
   writeStreamsGroupDescribeRequest,
 );
 
-function readStreamsGroupDescribeRequest(r: Reader, _v: number): StreamsGroupDescribeRequest {
+function readStreamsGroupDescribeRequest(r: Reader, v: number): StreamsGroupDescribeRequest {
   const m: StreamsGroupDescribeRequest = {
     groupIds: r.stringArray(r.compactArrayLength('groupIds', 1), 'groupIds', true),
     includeAuthorizedOperations: r.bool('includeAuthorizedOperations'),
+    includeTopologyDescription: v >= 1 ? r.bool('includeTopologyDescription') : false,
   };
   const unknown = r.unknownTags();
   if (unknown !== undefined) m.unknownTaggedFields = unknown;
   return m;
 }
 
-function writeStreamsGroupDescribeRequest(w: Writer, m: StreamsGroupDescribeRequest, _v: number): void {
+function writeStreamsGroupDescribeRequest(w: Writer, m: StreamsGroupDescribeRequest, v: number): void {
   w.compactArrayLength(m.groupIds, 'groupIds');
   w.stringArray(m.groupIds, 'groupIds', true);
   w.bool(m.includeAuthorizedOperations, 'includeAuthorizedOperations');
+  if (v >= 1) {
+    w.bool(m.includeTopologyDescription, 'includeTopologyDescription');
+  } else {
+    if (m.includeTopologyDescription) throw notInVersion('includeTopologyDescription');
+  }
   w.unknownTags(m.unknownTaggedFields);
 }
 
-/** StreamsGroupDescribeResponse, version 0. */
+/** StreamsGroupDescribeResponse, versions 0 to 1. */
 export interface StreamsGroupDescribeResponse {
   throttleTimeMs: number;
   groups: DescribedGroup[];
@@ -112,6 +121,12 @@ export interface DescribedGroup {
   topology: Topology | null;
   members: Member[];
   authorizedOperations: number;
+  /** Versions 1+; an error in others. */
+  topologyDescription: TopologyDescription | null;
+  /** Versions 1+; an error in others. */
+  topologyDescriptionStatus: number;
+  /** Versions 1+; left out of others. */
+  assignorName: string | null;
   /** Tagged fields that this schema does not know, when there are any. */
   unknownTaggedFields?: UnknownTaggedField[];
 }
@@ -158,6 +173,38 @@ export interface TopicInfo {
   partitions: number;
   replicationFactor: number;
   topicConfigs: KeyValue[];
+  /** Tagged fields that this schema does not know, when there are any. */
+  unknownTaggedFields?: UnknownTaggedField[];
+}
+
+export interface TopologyDescriptionSubtopology {
+  subtopologyId: string;
+  nodes: TopologyDescriptionNode[];
+  /** Tagged fields that this schema does not know, when there are any. */
+  unknownTaggedFields?: UnknownTaggedField[];
+}
+
+export interface TopologyDescriptionGlobalStore {
+  source: TopologyDescriptionNode;
+  processor: TopologyDescriptionNode;
+  /** Tagged fields that this schema does not know, when there are any. */
+  unknownTaggedFields?: UnknownTaggedField[];
+}
+
+export interface TopologyDescription {
+  subtopologies: TopologyDescriptionSubtopology[];
+  globalStores: TopologyDescriptionGlobalStore[];
+  /** Tagged fields that this schema does not know, when there are any. */
+  unknownTaggedFields?: UnknownTaggedField[];
+}
+
+export interface TopologyDescriptionNode {
+  name: string;
+  nodeType: number;
+  sourceTopics: string[];
+  sinkTopic: string | null;
+  stores: string[];
+  successors: string[];
   /** Tagged fields that this schema does not know, when there are any. */
   unknownTaggedFields?: UnknownTaggedField[];
 }
@@ -232,6 +279,9 @@ export function newDescribedGroup(init: Partial<DescribedGroup> = {}): Described
     topology: init.topology ?? null,
     members: init.members ?? [],
     authorizedOperations: init.authorizedOperations ?? -2147483648,
+    topologyDescription: init.topologyDescription ?? null,
+    topologyDescriptionStatus: init.topologyDescriptionStatus ?? 0,
+    assignorName: init.assignorName ?? null,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -301,11 +351,61 @@ export function newTopicInfo(init: Partial<TopicInfo> = {}): TopicInfo {
   return m;
 }
 
+/** A TopologyDescriptionSubtopology with the schema's defaults, and over them what `init` has. */
+export function newTopologyDescriptionSubtopology(
+  init: Partial<TopologyDescriptionSubtopology> = {},
+): TopologyDescriptionSubtopology {
+  const m: TopologyDescriptionSubtopology = {
+    subtopologyId: init.subtopologyId ?? '',
+    nodes: init.nodes ?? [],
+  };
+  if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
+  return m;
+}
+
+/** A TopologyDescriptionGlobalStore with the schema's defaults, and over them what `init` has. */
+export function newTopologyDescriptionGlobalStore(
+  init: Partial<TopologyDescriptionGlobalStore> = {},
+): TopologyDescriptionGlobalStore {
+  const m: TopologyDescriptionGlobalStore = {
+    source: init.source ?? newTopologyDescriptionNode(),
+    processor: init.processor ?? newTopologyDescriptionNode(),
+  };
+  if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
+  return m;
+}
+
+/** A TopologyDescription with the schema's defaults, and over them what `init` has. */
+export function newTopologyDescription(init: Partial<TopologyDescription> = {}): TopologyDescription {
+  const m: TopologyDescription = {
+    subtopologies: init.subtopologies ?? [],
+    globalStores: init.globalStores ?? [],
+  };
+  if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
+  return m;
+}
+
+/** A TopologyDescriptionNode with the schema's defaults, and over them what `init` has. */
+export function newTopologyDescriptionNode(
+  init: Partial<TopologyDescriptionNode> = {},
+): TopologyDescriptionNode {
+  const m: TopologyDescriptionNode = {
+    name: init.name ?? '',
+    nodeType: init.nodeType ?? 0,
+    sourceTopics: init.sourceTopics ?? [],
+    sinkTopic: init.sinkTopic ?? null,
+    stores: init.stores ?? [],
+    successors: init.successors ?? [],
+  };
+  if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
+  return m;
+}
+
 export const streamsGroupDescribeResponse: Codec<StreamsGroupDescribeResponse> = defineCodec(
   'StreamsGroupDescribeResponse',
   89,
   0,
-  0,
+  1,
   0,
   readStreamsGroupDescribeResponse,
   writeStreamsGroupDescribeResponse,
@@ -509,6 +609,14 @@ function readDescribedGroup(r: Reader, v: number): DescribedGroup {
     topology: r.present('topology') ? readTopologyField(r, v, 'topology') : null,
     members: readMemberArray(r, v, r.compactArrayLength('members', 28), 'members'),
     authorizedOperations: r.int32('authorizedOperations'),
+    topologyDescription:
+      v >= 1
+        ? r.present('topologyDescription')
+          ? readTopologyDescriptionField(r, v, 'topologyDescription')
+          : null
+        : null,
+    topologyDescriptionStatus: v >= 1 ? r.int8('topologyDescriptionStatus') : 0,
+    assignorName: v >= 1 ? r.compactNullableString('assignorName') : null,
   };
   const unknown = r.unknownTags();
   if (unknown !== undefined) m.unknownTaggedFields = unknown;
@@ -541,6 +649,24 @@ function writeDescribedGroup(w: Writer, m: DescribedGroup, v: number): void {
   w.compactArrayLength(m.members, 'members');
   writeMemberArray(w, m.members, v, 'members');
   w.int32(m.authorizedOperations, 'authorizedOperations');
+  if (v >= 1) {
+    if (m.topologyDescription === null) {
+      w.int8(-1, 'topologyDescription');
+    } else {
+      w.int8(1, 'topologyDescription');
+      writeTopologyDescriptionField(w, m.topologyDescription, v, 'topologyDescription');
+    }
+  } else {
+    if (m.topologyDescription !== null) throw notInVersion('topologyDescription');
+  }
+  if (v >= 1) {
+    w.int8(m.topologyDescriptionStatus, 'topologyDescriptionStatus');
+  } else {
+    if (m.topologyDescriptionStatus !== 0) throw notInVersion('topologyDescriptionStatus');
+  }
+  if (v >= 1) {
+    w.compactNullableString(m.assignorName, 'assignorName');
+  }
   w.unknownTags(m.unknownTaggedFields);
 }
 
@@ -772,5 +898,217 @@ function writeTopicInfoArray(w: Writer, array: readonly TopicInfo[], v: number, 
     for (; i < array.length; i++) writeTopicInfo(w, array[i]!, v);
   } catch (error) {
     throw within(error, field, i);
+  }
+}
+
+function readTopologyDescriptionSubtopology(r: Reader, v: number): TopologyDescriptionSubtopology {
+  const m: TopologyDescriptionSubtopology = {
+    subtopologyId: r.compactString('subtopologyId'),
+    nodes: readTopologyDescriptionNodeArray(r, v, r.compactArrayLength('nodes', 7), 'nodes'),
+  };
+  const unknown = r.unknownTags();
+  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  return m;
+}
+
+function readTopologyDescriptionSubtopologyArray(
+  r: Reader,
+  v: number,
+  n: number,
+  field: string,
+): TopologyDescriptionSubtopology[] {
+  const array: TopologyDescriptionSubtopology[] = [];
+  try {
+    for (let i = 0; i < n; i++) array.push(readTopologyDescriptionSubtopology(r, v));
+  } catch (error) {
+    throw within(error, field, array.length);
+  }
+  return array;
+}
+
+function writeTopologyDescriptionSubtopology(w: Writer, m: TopologyDescriptionSubtopology, v: number): void {
+  w.compactString(m.subtopologyId, 'subtopologyId');
+  w.compactArrayLength(m.nodes, 'nodes');
+  writeTopologyDescriptionNodeArray(w, m.nodes, v, 'nodes');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function writeTopologyDescriptionSubtopologyArray(
+  w: Writer,
+  array: readonly TopologyDescriptionSubtopology[],
+  v: number,
+  field: string,
+): void {
+  let i = 0;
+  try {
+    for (; i < array.length; i++) writeTopologyDescriptionSubtopology(w, array[i]!, v);
+  } catch (error) {
+    throw within(error, field, i);
+  }
+}
+
+function readTopologyDescriptionGlobalStore(r: Reader, v: number): TopologyDescriptionGlobalStore {
+  const m: TopologyDescriptionGlobalStore = {
+    source: readTopologyDescriptionNodeField(r, v, 'source'),
+    processor: readTopologyDescriptionNodeField(r, v, 'processor'),
+  };
+  const unknown = r.unknownTags();
+  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  return m;
+}
+
+function readTopologyDescriptionGlobalStoreArray(
+  r: Reader,
+  v: number,
+  n: number,
+  field: string,
+): TopologyDescriptionGlobalStore[] {
+  const array: TopologyDescriptionGlobalStore[] = [];
+  try {
+    for (let i = 0; i < n; i++) array.push(readTopologyDescriptionGlobalStore(r, v));
+  } catch (error) {
+    throw within(error, field, array.length);
+  }
+  return array;
+}
+
+function writeTopologyDescriptionGlobalStore(w: Writer, m: TopologyDescriptionGlobalStore, v: number): void {
+  writeTopologyDescriptionNodeField(w, m.source, v, 'source');
+  writeTopologyDescriptionNodeField(w, m.processor, v, 'processor');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function writeTopologyDescriptionGlobalStoreArray(
+  w: Writer,
+  array: readonly TopologyDescriptionGlobalStore[],
+  v: number,
+  field: string,
+): void {
+  let i = 0;
+  try {
+    for (; i < array.length; i++) writeTopologyDescriptionGlobalStore(w, array[i]!, v);
+  } catch (error) {
+    throw within(error, field, i);
+  }
+}
+
+function readTopologyDescription(r: Reader, v: number): TopologyDescription {
+  const m: TopologyDescription = {
+    subtopologies: readTopologyDescriptionSubtopologyArray(
+      r,
+      v,
+      r.compactArrayLength('subtopologies', 3),
+      'subtopologies',
+    ),
+    globalStores: readTopologyDescriptionGlobalStoreArray(
+      r,
+      v,
+      r.compactArrayLength('globalStores', 15),
+      'globalStores',
+    ),
+  };
+  const unknown = r.unknownTags();
+  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  return m;
+}
+
+function readTopologyDescriptionField(r: Reader, v: number, field: string): TopologyDescription {
+  try {
+    return readTopologyDescription(r, v);
+  } catch (error) {
+    throw within(error, field);
+  }
+}
+
+function writeTopologyDescription(w: Writer, m: TopologyDescription, v: number): void {
+  w.compactArrayLength(m.subtopologies, 'subtopologies');
+  writeTopologyDescriptionSubtopologyArray(w, m.subtopologies, v, 'subtopologies');
+  w.compactArrayLength(m.globalStores, 'globalStores');
+  writeTopologyDescriptionGlobalStoreArray(w, m.globalStores, v, 'globalStores');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function writeTopologyDescriptionField(w: Writer, m: TopologyDescription, v: number, field: string): void {
+  try {
+    writeTopologyDescription(w, m, v);
+  } catch (error) {
+    throw within(error, field);
+  }
+}
+
+function readTopologyDescriptionNode(r: Reader, _v: number): TopologyDescriptionNode {
+  const m: TopologyDescriptionNode = {
+    name: r.compactString('name'),
+    nodeType: r.int8('nodeType'),
+    sourceTopics: r.stringArray(r.compactArrayLength('sourceTopics', 1), 'sourceTopics', true),
+    sinkTopic: r.compactNullableString('sinkTopic'),
+    stores: r.stringArray(r.compactArrayLength('stores', 1), 'stores', true),
+    successors: r.stringArray(r.compactArrayLength('successors', 1), 'successors', true),
+  };
+  const unknown = r.unknownTags();
+  if (unknown !== undefined) m.unknownTaggedFields = unknown;
+  return m;
+}
+
+function readTopologyDescriptionNodeArray(
+  r: Reader,
+  v: number,
+  n: number,
+  field: string,
+): TopologyDescriptionNode[] {
+  const array: TopologyDescriptionNode[] = [];
+  try {
+    for (let i = 0; i < n; i++) array.push(readTopologyDescriptionNode(r, v));
+  } catch (error) {
+    throw within(error, field, array.length);
+  }
+  return array;
+}
+
+function readTopologyDescriptionNodeField(r: Reader, v: number, field: string): TopologyDescriptionNode {
+  try {
+    return readTopologyDescriptionNode(r, v);
+  } catch (error) {
+    throw within(error, field);
+  }
+}
+
+function writeTopologyDescriptionNode(w: Writer, m: TopologyDescriptionNode, _v: number): void {
+  w.compactString(m.name, 'name');
+  w.int8(m.nodeType, 'nodeType');
+  w.compactArrayLength(m.sourceTopics, 'sourceTopics');
+  w.stringArray(m.sourceTopics, 'sourceTopics', true);
+  w.compactNullableString(m.sinkTopic, 'sinkTopic');
+  w.compactArrayLength(m.stores, 'stores');
+  w.stringArray(m.stores, 'stores', true);
+  w.compactArrayLength(m.successors, 'successors');
+  w.stringArray(m.successors, 'successors', true);
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function writeTopologyDescriptionNodeArray(
+  w: Writer,
+  array: readonly TopologyDescriptionNode[],
+  v: number,
+  field: string,
+): void {
+  let i = 0;
+  try {
+    for (; i < array.length; i++) writeTopologyDescriptionNode(w, array[i]!, v);
+  } catch (error) {
+    throw within(error, field, i);
+  }
+}
+
+function writeTopologyDescriptionNodeField(
+  w: Writer,
+  m: TopologyDescriptionNode,
+  v: number,
+  field: string,
+): void {
+  try {
+    writeTopologyDescriptionNode(w, m, v);
+  } catch (error) {
+    throw within(error, field);
   }
 }

@@ -7,10 +7,10 @@
 import type { Codec } from '../codec.ts';
 import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
-import { defineCodec } from '../codec.ts';
+import { defineCodec, notInVersion } from '../codec.ts';
 import { within } from '../protocol-error.ts';
 
-/** StreamsGroupHeartbeatRequest, version 0. */
+/** StreamsGroupHeartbeatRequest, versions 0 to 1. */
 export interface StreamsGroupHeartbeatRequest {
   groupId: string;
   memberId: string;
@@ -222,7 +222,7 @@ export const streamsGroupHeartbeatRequest: Codec<StreamsGroupHeartbeatRequest> =
   'StreamsGroupHeartbeatRequest',
   88,
   0,
-  0,
+  1,
   0,
   readStreamsGroupHeartbeatRequest,
   writeStreamsGroupHeartbeatRequest,
@@ -698,7 +698,7 @@ function writeStreamsGroupHeartbeatRequestTaskIdsArray(
   }
 }
 
-/** StreamsGroupHeartbeatResponse, version 0. */
+/** StreamsGroupHeartbeatResponse, versions 0 to 1. */
 export interface StreamsGroupHeartbeatResponse {
   throttleTimeMs: number;
   errorCode: number;
@@ -706,12 +706,17 @@ export interface StreamsGroupHeartbeatResponse {
   memberId: string;
   memberEpoch: number;
   heartbeatIntervalMs: number;
-  acceptableRecoveryLag: number;
+  /** Version 0; an error in others. */
+  acceptableRecoveryLagLegacy: number;
   taskOffsetIntervalMs: number;
+  /** Versions 1+; left out of others. */
+  acceptableRecoveryLag: number;
   status: Status[] | null;
   activeTasks: StreamsGroupHeartbeatResponseTaskIds[] | null;
   standbyTasks: StreamsGroupHeartbeatResponseTaskIds[] | null;
   warmupTasks: StreamsGroupHeartbeatResponseTaskIds[] | null;
+  /** Versions 1+; an error in others. */
+  topologyDescriptionRequired: boolean;
   endpointInformationEpoch: number;
   partitionsByUserEndpoint: EndpointToPartitions[] | null;
   /** Tagged fields that this schema does not know, when there are any. */
@@ -765,12 +770,14 @@ export function newStreamsGroupHeartbeatResponse(
     memberId: init.memberId ?? '',
     memberEpoch: init.memberEpoch ?? 0,
     heartbeatIntervalMs: init.heartbeatIntervalMs ?? 0,
-    acceptableRecoveryLag: init.acceptableRecoveryLag ?? 0,
+    acceptableRecoveryLagLegacy: init.acceptableRecoveryLagLegacy ?? 0,
     taskOffsetIntervalMs: init.taskOffsetIntervalMs ?? 0,
+    acceptableRecoveryLag: init.acceptableRecoveryLag ?? -1,
     status: init.status === undefined ? [] : init.status,
     activeTasks: init.activeTasks ?? null,
     standbyTasks: init.standbyTasks ?? null,
     warmupTasks: init.warmupTasks ?? null,
+    topologyDescriptionRequired: init.topologyDescriptionRequired ?? false,
     endpointInformationEpoch: init.endpointInformationEpoch ?? 0,
     partitionsByUserEndpoint: init.partitionsByUserEndpoint ?? null,
   };
@@ -837,7 +844,7 @@ export const streamsGroupHeartbeatResponse: Codec<StreamsGroupHeartbeatResponse>
   'StreamsGroupHeartbeatResponse',
   88,
   0,
-  0,
+  1,
   0,
   readStreamsGroupHeartbeatResponse,
   writeStreamsGroupHeartbeatResponse,
@@ -851,8 +858,9 @@ function readStreamsGroupHeartbeatResponse(r: Reader, v: number): StreamsGroupHe
     memberId: r.compactString('memberId'),
     memberEpoch: r.int32('memberEpoch'),
     heartbeatIntervalMs: r.int32('heartbeatIntervalMs'),
-    acceptableRecoveryLag: r.int32('acceptableRecoveryLag'),
+    acceptableRecoveryLagLegacy: v <= 0 ? r.int32('acceptableRecoveryLagLegacy') : 0,
     taskOffsetIntervalMs: r.int32('taskOffsetIntervalMs'),
+    acceptableRecoveryLag: v >= 1 ? r.int64('acceptableRecoveryLag') : -1,
     status: readStatusArrayOrNull(r, v, r.compactNullableArrayLength('status', 3), 'status'),
     activeTasks: readStreamsGroupHeartbeatResponseTaskIdsArrayOrNull(
       r,
@@ -872,6 +880,7 @@ function readStreamsGroupHeartbeatResponse(r: Reader, v: number): StreamsGroupHe
       r.compactNullableArrayLength('warmupTasks', 3),
       'warmupTasks',
     ),
+    topologyDescriptionRequired: v >= 1 ? r.bool('topologyDescriptionRequired') : false,
     endpointInformationEpoch: r.int32('endpointInformationEpoch'),
     partitionsByUserEndpoint: readEndpointToPartitionsArrayOrNull(
       r,
@@ -892,8 +901,15 @@ function writeStreamsGroupHeartbeatResponse(w: Writer, m: StreamsGroupHeartbeatR
   w.compactString(m.memberId, 'memberId');
   w.int32(m.memberEpoch, 'memberEpoch');
   w.int32(m.heartbeatIntervalMs, 'heartbeatIntervalMs');
-  w.int32(m.acceptableRecoveryLag, 'acceptableRecoveryLag');
+  if (v <= 0) {
+    w.int32(m.acceptableRecoveryLagLegacy, 'acceptableRecoveryLagLegacy');
+  } else {
+    if (m.acceptableRecoveryLagLegacy !== 0) throw notInVersion('acceptableRecoveryLagLegacy');
+  }
   w.int32(m.taskOffsetIntervalMs, 'taskOffsetIntervalMs');
+  if (v >= 1) {
+    w.int64(m.acceptableRecoveryLag, 'acceptableRecoveryLag');
+  }
   w.compactNullableArrayLength(m.status, 'status');
   if (m.status !== null) writeStatusArray(w, m.status, v, 'status');
   w.compactNullableArrayLength(m.activeTasks, 'activeTasks');
@@ -905,6 +921,11 @@ function writeStreamsGroupHeartbeatResponse(w: Writer, m: StreamsGroupHeartbeatR
   w.compactNullableArrayLength(m.warmupTasks, 'warmupTasks');
   if (m.warmupTasks !== null)
     writeStreamsGroupHeartbeatResponseTaskIdsArray(w, m.warmupTasks, v, 'warmupTasks');
+  if (v >= 1) {
+    w.bool(m.topologyDescriptionRequired, 'topologyDescriptionRequired');
+  } else {
+    if (m.topologyDescriptionRequired) throw notInVersion('topologyDescriptionRequired');
+  }
   w.int32(m.endpointInformationEpoch, 'endpointInformationEpoch');
   w.compactNullableArrayLength(m.partitionsByUserEndpoint, 'partitionsByUserEndpoint');
   if (m.partitionsByUserEndpoint !== null)

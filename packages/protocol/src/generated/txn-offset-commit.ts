@@ -9,15 +9,16 @@ import type { Reader, UnknownTaggedField } from '../reader.ts';
 import type { Writer } from '../writer.ts';
 import { defineCodec, notInVersion, refuseUnknownTags } from '../codec.ts';
 import { within } from '../protocol-error.ts';
+import { ZERO_UUID } from '../uuid.ts';
 
-/** TxnOffsetCommitRequest, versions 0 to 5. */
+/** TxnOffsetCommitRequest, versions 0 to 6. */
 export interface TxnOffsetCommitRequest {
   transactionalId: string;
   groupId: string;
   producerId: number;
   producerEpoch: number;
   /** Versions 3+; an error in others. */
-  generationId: number;
+  generationIdOrMemberEpoch: number;
   /** Versions 3+; an error in others. */
   memberId: string;
   /** Versions 3+; an error in others. */
@@ -38,7 +39,10 @@ export interface TxnOffsetCommitRequestPartition {
 }
 
 export interface TxnOffsetCommitRequestTopic {
+  /** Versions 0 to 5; left out of others. */
   name: string;
+  /** Versions 6+; left out of others. */
+  topicId: Uint8Array;
   partitions: TxnOffsetCommitRequestPartition[];
   /** Tagged fields that this schema does not know, when there are any. */
   unknownTaggedFields?: UnknownTaggedField[];
@@ -53,7 +57,7 @@ export function newTxnOffsetCommitRequest(
     groupId: init.groupId ?? '',
     producerId: init.producerId ?? 0,
     producerEpoch: init.producerEpoch ?? 0,
-    generationId: init.generationId ?? -1,
+    generationIdOrMemberEpoch: init.generationIdOrMemberEpoch ?? -1,
     memberId: init.memberId ?? '',
     groupInstanceId: init.groupInstanceId ?? null,
     topics: init.topics ?? [],
@@ -82,6 +86,7 @@ export function newTxnOffsetCommitRequestTopic(
 ): TxnOffsetCommitRequestTopic {
   const m: TxnOffsetCommitRequestTopic = {
     name: init.name ?? '',
+    topicId: init.topicId ?? ZERO_UUID,
     partitions: init.partitions ?? [],
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
@@ -92,7 +97,7 @@ export const txnOffsetCommitRequest: Codec<TxnOffsetCommitRequest> = defineCodec
   'TxnOffsetCommitRequest',
   28,
   0,
-  5,
+  6,
   3,
   readTxnOffsetCommitRequest,
   writeTxnOffsetCommitRequest,
@@ -104,7 +109,7 @@ function readTxnOffsetCommitRequest(r: Reader, v: number): TxnOffsetCommitReques
     groupId: v >= 3 ? r.compactString('groupId') : r.string('groupId'),
     producerId: r.int64('producerId'),
     producerEpoch: r.int16('producerEpoch'),
-    generationId: v >= 3 ? r.int32('generationId') : -1,
+    generationIdOrMemberEpoch: v >= 3 ? r.int32('generationIdOrMemberEpoch') : -1,
     memberId: v >= 3 ? r.compactString('memberId') : '',
     groupInstanceId: v >= 3 ? r.compactNullableString('groupInstanceId') : null,
     topics: readTxnOffsetCommitRequestTopicArray(
@@ -135,9 +140,9 @@ function writeTxnOffsetCommitRequest(w: Writer, m: TxnOffsetCommitRequest, v: nu
   w.int64(m.producerId, 'producerId');
   w.int16(m.producerEpoch, 'producerEpoch');
   if (v >= 3) {
-    w.int32(m.generationId, 'generationId');
+    w.int32(m.generationIdOrMemberEpoch, 'generationIdOrMemberEpoch');
   } else {
-    if (m.generationId !== -1) throw notInVersion('generationId');
+    if (m.generationIdOrMemberEpoch !== -1) throw notInVersion('generationIdOrMemberEpoch');
   }
   if (v >= 3) {
     w.compactString(m.memberId, 'memberId');
@@ -230,7 +235,8 @@ function writeTxnOffsetCommitRequestPartitionArray(
 
 function readTxnOffsetCommitRequestTopic(r: Reader, v: number): TxnOffsetCommitRequestTopic {
   const m: TxnOffsetCommitRequestTopic = {
-    name: v >= 3 ? r.compactString('name') : r.string('name'),
+    name: v <= 5 ? (v >= 3 ? r.compactString('name') : r.string('name')) : '',
+    topicId: v >= 6 ? r.uuid('topicId') : ZERO_UUID,
     partitions: readTxnOffsetCommitRequestPartitionArray(
       r,
       v,
@@ -261,10 +267,15 @@ function readTxnOffsetCommitRequestTopicArray(
 }
 
 function writeTxnOffsetCommitRequestTopic(w: Writer, m: TxnOffsetCommitRequestTopic, v: number): void {
-  if (v >= 3) {
-    w.compactString(m.name, 'name');
-  } else {
-    w.string(m.name, 'name');
+  if (v <= 5) {
+    if (v >= 3) {
+      w.compactString(m.name, 'name');
+    } else {
+      w.string(m.name, 'name');
+    }
+  }
+  if (v >= 6) {
+    w.uuid(m.topicId, 'topicId');
   }
   if (v >= 3) {
     w.compactArrayLength(m.partitions, 'partitions');
@@ -293,7 +304,7 @@ function writeTxnOffsetCommitRequestTopicArray(
   }
 }
 
-/** TxnOffsetCommitResponse, versions 0 to 5. */
+/** TxnOffsetCommitResponse, versions 0 to 6. */
 export interface TxnOffsetCommitResponse {
   throttleTimeMs: number;
   topics: TxnOffsetCommitResponseTopic[];
@@ -309,7 +320,10 @@ export interface TxnOffsetCommitResponsePartition {
 }
 
 export interface TxnOffsetCommitResponseTopic {
+  /** Versions 0 to 5; left out of others. */
   name: string;
+  /** Versions 6+; left out of others. */
+  topicId: Uint8Array;
   partitions: TxnOffsetCommitResponsePartition[];
   /** Tagged fields that this schema does not know, when there are any. */
   unknownTaggedFields?: UnknownTaggedField[];
@@ -345,6 +359,7 @@ export function newTxnOffsetCommitResponseTopic(
 ): TxnOffsetCommitResponseTopic {
   const m: TxnOffsetCommitResponseTopic = {
     name: init.name ?? '',
+    topicId: init.topicId ?? ZERO_UUID,
     partitions: init.partitions ?? [],
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
@@ -355,7 +370,7 @@ export const txnOffsetCommitResponse: Codec<TxnOffsetCommitResponse> = defineCod
   'TxnOffsetCommitResponse',
   28,
   0,
-  5,
+  6,
   3,
   readTxnOffsetCommitResponse,
   writeTxnOffsetCommitResponse,
@@ -450,7 +465,8 @@ function writeTxnOffsetCommitResponsePartitionArray(
 
 function readTxnOffsetCommitResponseTopic(r: Reader, v: number): TxnOffsetCommitResponseTopic {
   const m: TxnOffsetCommitResponseTopic = {
-    name: v >= 3 ? r.compactString('name') : r.string('name'),
+    name: v <= 5 ? (v >= 3 ? r.compactString('name') : r.string('name')) : '',
+    topicId: v >= 6 ? r.uuid('topicId') : ZERO_UUID,
     partitions: readTxnOffsetCommitResponsePartitionArray(
       r,
       v,
@@ -481,10 +497,15 @@ function readTxnOffsetCommitResponseTopicArray(
 }
 
 function writeTxnOffsetCommitResponseTopic(w: Writer, m: TxnOffsetCommitResponseTopic, v: number): void {
-  if (v >= 3) {
-    w.compactString(m.name, 'name');
-  } else {
-    w.string(m.name, 'name');
+  if (v <= 5) {
+    if (v >= 3) {
+      w.compactString(m.name, 'name');
+    } else {
+      w.string(m.name, 'name');
+    }
+  }
+  if (v >= 6) {
+    w.uuid(m.topicId, 'topicId');
   }
   if (v >= 3) {
     w.compactArrayLength(m.partitions, 'partitions');

@@ -61,6 +61,9 @@ function writeDeletableGroupResult(w: Writer, m: DeletableGroupResult, v: number
     w.string(m.groupId, 'groupId');
   }
   w.int16(m.errorCode, 'errorCode');
+  if (v >= 3) {
+    w.compactNullableString(m.errorMessage, 'errorMessage');
+  }
   if (v >= 2) {
     w.unknownTags(m.unknownTaggedFields);
   } else {

@@ -17,9 +17,14 @@ import {
   type TaskIds,
   type KeyValue,
   type TopicInfo,
+  type TopologyDescriptionSubtopology,
+  type TopologyDescriptionGlobalStore,
+  type TopologyDescription,
+  type TopologyDescriptionNode,
 } from '../streams-group-describe.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
+import { notInVersion } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 import type { ApiInSteps } from '../../in-steps.ts';
 import { readElements, writeElements } from '../../in-steps.ts';
@@ -31,13 +36,14 @@ export const streamsGroupDescribeInSteps: ApiInSteps = {
 
 function* readStreamsGroupDescribeRequest(
   r: Reader,
-  _v: number,
+  v: number,
 ): Generator<undefined, StreamsGroupDescribeRequest> {
   const m: StreamsGroupDescribeRequest = {
     groupIds: yield* readElements(r.compactArrayLength('groupIds', 1), (n) =>
       r.stringArray(n, 'groupIds', true),
     ),
     includeAuthorizedOperations: r.bool('includeAuthorizedOperations'),
+    includeTopologyDescription: v >= 1 ? r.bool('includeTopologyDescription') : false,
   };
   const unknown = r.unknownTags();
   if (unknown !== undefined) m.unknownTaggedFields = unknown;
@@ -160,6 +166,24 @@ function* writeDescribedGroup(w: Writer, m: DescribedGroup, v: number): Generato
   w.compactArrayLength(m.members, 'members');
   yield* writeMemberArray(w, m.members, v, 'members');
   w.int32(m.authorizedOperations, 'authorizedOperations');
+  if (v >= 1) {
+    if (m.topologyDescription === null) {
+      w.int8(-1, 'topologyDescription');
+    } else {
+      w.int8(1, 'topologyDescription');
+      yield* writeTopologyDescriptionField(w, m.topologyDescription, v, 'topologyDescription');
+    }
+  } else {
+    if (m.topologyDescription !== null) throw notInVersion('topologyDescription');
+  }
+  if (v >= 1) {
+    w.int8(m.topologyDescriptionStatus, 'topologyDescriptionStatus');
+  } else {
+    if (m.topologyDescriptionStatus !== 0) throw notInVersion('topologyDescriptionStatus');
+  }
+  if (v >= 1) {
+    w.compactNullableString(m.assignorName, 'assignorName');
+  }
   w.unknownTags(m.unknownTaggedFields);
 }
 
@@ -311,5 +335,128 @@ function* writeTopicInfoArray(
     }
   } catch (error) {
     throw within(error, field, i);
+  }
+}
+
+function* writeTopologyDescriptionSubtopology(
+  w: Writer,
+  m: TopologyDescriptionSubtopology,
+  v: number,
+): Generator<undefined, void> {
+  w.compactString(m.subtopologyId, 'subtopologyId');
+  w.compactArrayLength(m.nodes, 'nodes');
+  yield* writeTopologyDescriptionNodeArray(w, m.nodes, v, 'nodes');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function* writeTopologyDescriptionSubtopologyArray(
+  w: Writer,
+  array: readonly TopologyDescriptionSubtopology[],
+  v: number,
+  field: string,
+): Generator<undefined, void> {
+  let i = 0;
+  try {
+    for (; i < array.length; i++) {
+      yield* writeTopologyDescriptionSubtopology(w, array[i]!, v);
+      if (w.longStep()) yield;
+    }
+  } catch (error) {
+    throw within(error, field, i);
+  }
+}
+
+function* writeTopologyDescriptionGlobalStore(
+  w: Writer,
+  m: TopologyDescriptionGlobalStore,
+  v: number,
+): Generator<undefined, void> {
+  yield* writeTopologyDescriptionNodeField(w, m.source, v, 'source');
+  yield* writeTopologyDescriptionNodeField(w, m.processor, v, 'processor');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function* writeTopologyDescriptionGlobalStoreArray(
+  w: Writer,
+  array: readonly TopologyDescriptionGlobalStore[],
+  v: number,
+  field: string,
+): Generator<undefined, void> {
+  let i = 0;
+  try {
+    for (; i < array.length; i++) {
+      yield* writeTopologyDescriptionGlobalStore(w, array[i]!, v);
+      if (w.longStep()) yield;
+    }
+  } catch (error) {
+    throw within(error, field, i);
+  }
+}
+
+function* writeTopologyDescription(w: Writer, m: TopologyDescription, v: number): Generator<undefined, void> {
+  w.compactArrayLength(m.subtopologies, 'subtopologies');
+  yield* writeTopologyDescriptionSubtopologyArray(w, m.subtopologies, v, 'subtopologies');
+  w.compactArrayLength(m.globalStores, 'globalStores');
+  yield* writeTopologyDescriptionGlobalStoreArray(w, m.globalStores, v, 'globalStores');
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function* writeTopologyDescriptionField(
+  w: Writer,
+  m: TopologyDescription,
+  v: number,
+  field: string,
+): Generator<undefined, void> {
+  try {
+    yield* writeTopologyDescription(w, m, v);
+  } catch (error) {
+    throw within(error, field);
+  }
+}
+
+function* writeTopologyDescriptionNode(
+  w: Writer,
+  m: TopologyDescriptionNode,
+  _v: number,
+): Generator<undefined, void> {
+  w.compactString(m.name, 'name');
+  w.int8(m.nodeType, 'nodeType');
+  w.compactArrayLength(m.sourceTopics, 'sourceTopics');
+  yield* writeElements(m.sourceTopics, (some) => w.stringArray(some, 'sourceTopics', true));
+  w.compactNullableString(m.sinkTopic, 'sinkTopic');
+  w.compactArrayLength(m.stores, 'stores');
+  yield* writeElements(m.stores, (some) => w.stringArray(some, 'stores', true));
+  w.compactArrayLength(m.successors, 'successors');
+  yield* writeElements(m.successors, (some) => w.stringArray(some, 'successors', true));
+  w.unknownTags(m.unknownTaggedFields);
+}
+
+function* writeTopologyDescriptionNodeArray(
+  w: Writer,
+  array: readonly TopologyDescriptionNode[],
+  v: number,
+  field: string,
+): Generator<undefined, void> {
+  let i = 0;
+  try {
+    for (; i < array.length; i++) {
+      yield* writeTopologyDescriptionNode(w, array[i]!, v);
+      if (w.longStep()) yield;
+    }
+  } catch (error) {
+    throw within(error, field, i);
+  }
+}
+
+function* writeTopologyDescriptionNodeField(
+  w: Writer,
+  m: TopologyDescriptionNode,
+  v: number,
+  field: string,
+): Generator<undefined, void> {
+  try {
+    yield* writeTopologyDescriptionNode(w, m, v);
+  } catch (error) {
+    throw within(error, field);
   }
 }

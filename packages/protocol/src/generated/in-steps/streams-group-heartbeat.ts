@@ -23,6 +23,7 @@ import {
 } from '../streams-group-heartbeat.ts';
 import type { Reader } from '../../reader.ts';
 import type { Writer } from '../../writer.ts';
+import { notInVersion } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 import type { ApiInSteps } from '../../in-steps.ts';
 import { readElements } from '../../in-steps.ts';
@@ -379,8 +380,15 @@ function* writeStreamsGroupHeartbeatResponse(
   w.compactString(m.memberId, 'memberId');
   w.int32(m.memberEpoch, 'memberEpoch');
   w.int32(m.heartbeatIntervalMs, 'heartbeatIntervalMs');
-  w.int32(m.acceptableRecoveryLag, 'acceptableRecoveryLag');
+  if (v <= 0) {
+    w.int32(m.acceptableRecoveryLagLegacy, 'acceptableRecoveryLagLegacy');
+  } else {
+    if (m.acceptableRecoveryLagLegacy !== 0) throw notInVersion('acceptableRecoveryLagLegacy');
+  }
   w.int32(m.taskOffsetIntervalMs, 'taskOffsetIntervalMs');
+  if (v >= 1) {
+    w.int64(m.acceptableRecoveryLag, 'acceptableRecoveryLag');
+  }
   w.compactNullableArrayLength(m.status, 'status');
   if (m.status !== null) yield* writeStatusArray(w, m.status, v, 'status');
   w.compactNullableArrayLength(m.activeTasks, 'activeTasks');
@@ -392,6 +400,11 @@ function* writeStreamsGroupHeartbeatResponse(
   w.compactNullableArrayLength(m.warmupTasks, 'warmupTasks');
   if (m.warmupTasks !== null)
     yield* writeStreamsGroupHeartbeatResponseTaskIdsArray(w, m.warmupTasks, v, 'warmupTasks');
+  if (v >= 1) {
+    w.bool(m.topologyDescriptionRequired, 'topologyDescriptionRequired');
+  } else {
+    if (m.topologyDescriptionRequired) throw notInVersion('topologyDescriptionRequired');
+  }
   w.int32(m.endpointInformationEpoch, 'endpointInformationEpoch');
   w.compactNullableArrayLength(m.partitionsByUserEndpoint, 'partitionsByUserEndpoint');
   if (m.partitionsByUserEndpoint !== null)

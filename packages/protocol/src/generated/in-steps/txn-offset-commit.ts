@@ -17,6 +17,7 @@ import type { Writer } from '../../writer.ts';
 import { refuseUnknownTags } from '../../codec.ts';
 import { within } from '../../protocol-error.ts';
 import type { ApiInSteps } from '../../in-steps.ts';
+import { ZERO_UUID } from '../../uuid.ts';
 
 export const txnOffsetCommitInSteps: ApiInSteps = {
   readRequest: readTxnOffsetCommitRequest,
@@ -29,7 +30,7 @@ function* readTxnOffsetCommitRequest(r: Reader, v: number): Generator<undefined,
     groupId: v >= 3 ? r.compactString('groupId') : r.string('groupId'),
     producerId: r.int64('producerId'),
     producerEpoch: r.int16('producerEpoch'),
-    generationId: v >= 3 ? r.int32('generationId') : -1,
+    generationIdOrMemberEpoch: v >= 3 ? r.int32('generationIdOrMemberEpoch') : -1,
     memberId: v >= 3 ? r.compactString('memberId') : '',
     groupInstanceId: v >= 3 ? r.compactNullableString('groupInstanceId') : null,
     topics: yield* readTxnOffsetCommitRequestTopicArray(
@@ -84,7 +85,8 @@ function* readTxnOffsetCommitRequestTopic(
   v: number,
 ): Generator<undefined, TxnOffsetCommitRequestTopic> {
   const m: TxnOffsetCommitRequestTopic = {
-    name: v >= 3 ? r.compactString('name') : r.string('name'),
+    name: v <= 5 ? (v >= 3 ? r.compactString('name') : r.string('name')) : '',
+    topicId: v >= 6 ? r.uuid('topicId') : ZERO_UUID,
     partitions: yield* readTxnOffsetCommitRequestPartitionArray(
       r,
       v,
@@ -172,10 +174,15 @@ function* writeTxnOffsetCommitResponseTopic(
   m: TxnOffsetCommitResponseTopic,
   v: number,
 ): Generator<undefined, void> {
-  if (v >= 3) {
-    w.compactString(m.name, 'name');
-  } else {
-    w.string(m.name, 'name');
+  if (v <= 5) {
+    if (v >= 3) {
+      w.compactString(m.name, 'name');
+    } else {
+      w.string(m.name, 'name');
+    }
+  }
+  if (v >= 6) {
+    w.uuid(m.topicId, 'topicId');
   }
   if (v >= 3) {
     w.compactArrayLength(m.partitions, 'partitions');

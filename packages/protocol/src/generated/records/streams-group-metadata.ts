@@ -51,6 +51,8 @@ export interface StreamsGroupMetadataValue {
   metadataHash: bigint;
   validatedTopologyEpoch: number;
   lastAssignmentConfigs: LastAssignmentConfig[] | null;
+  storedDescriptionTopologyEpoch: number;
+  failedDescriptionTopologyEpoch: number;
   /** Tagged fields that this schema does not know, when there are any. */
   unknownTaggedFields?: UnknownTaggedField[];
 }
@@ -71,6 +73,8 @@ export function newStreamsGroupMetadataValue(
     metadataHash: init.metadataHash ?? 0n,
     validatedTopologyEpoch: init.validatedTopologyEpoch ?? -1,
     lastAssignmentConfigs: init.lastAssignmentConfigs === undefined ? [] : init.lastAssignmentConfigs,
+    storedDescriptionTopologyEpoch: init.storedDescriptionTopologyEpoch ?? -1,
+    failedDescriptionTopologyEpoch: init.failedDescriptionTopologyEpoch ?? -1,
   };
   if (init.unknownTaggedFields !== undefined) m.unknownTaggedFields = init.unknownTaggedFields;
   return m;
@@ -102,6 +106,8 @@ function readStreamsGroupMetadataValue(r: Reader, v: number): StreamsGroupMetada
     metadataHash: r.bits64('metadataHash'),
     validatedTopologyEpoch: -1,
     lastAssignmentConfigs: [],
+    storedDescriptionTopologyEpoch: -1,
+    failedDescriptionTopologyEpoch: -1,
   };
   for (let count = r.tagCount(); count > 0; count--) {
     const tag = r.uvarint('tag');
@@ -120,6 +126,14 @@ function readStreamsGroupMetadataValue(r: Reader, v: number): StreamsGroupMetada
         );
         r.expectTagEnd(end, 'lastAssignmentConfigs');
         break;
+      case 2:
+        m.storedDescriptionTopologyEpoch = r.int32('storedDescriptionTopologyEpoch');
+        r.expectTagEnd(end, 'storedDescriptionTopologyEpoch');
+        break;
+      case 3:
+        m.failedDescriptionTopologyEpoch = r.int32('failedDescriptionTopologyEpoch');
+        r.expectTagEnd(end, 'failedDescriptionTopologyEpoch');
+        break;
       default:
         m.unknownTaggedFields = r.unknownTag(m.unknownTaggedFields, tag, end);
     }
@@ -131,11 +145,15 @@ function writeStreamsGroupMetadataValue(w: Writer, m: StreamsGroupMetadataValue,
   w.int32(m.epoch, 'epoch');
   w.bits64(m.metadataHash, 'metadataHash');
   const unknown = m.unknownTaggedFields;
-  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1]);
+  let count = unknown === undefined ? 0 : countUnknownTags(unknown, [0, 1, 2, 3]);
   const has0 = m.validatedTopologyEpoch !== -1;
   if (has0) count++;
   const has1 = m.lastAssignmentConfigs === null || m.lastAssignmentConfigs.length > 0;
   if (has1) count++;
+  const has2 = m.storedDescriptionTopologyEpoch !== -1;
+  if (has2) count++;
+  const has3 = m.failedDescriptionTopologyEpoch !== -1;
+  if (has3) count++;
   w.uvarint(count);
   if (unknown !== undefined) w.unknownTagsBetween(unknown, -1, 0);
   if (has0) {
@@ -151,7 +169,19 @@ function writeStreamsGroupMetadataValue(w: Writer, m: StreamsGroupMetadataValue,
       writeLastAssignmentConfigArray(w, m.lastAssignmentConfigs, v, 'lastAssignmentConfigs');
     w.endTag(tag);
   }
-  if (unknown !== undefined) w.unknownTagsBetween(unknown, 1, Infinity);
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 1, 2);
+  if (has2) {
+    const tag = w.beginTag(2);
+    w.int32(m.storedDescriptionTopologyEpoch, 'storedDescriptionTopologyEpoch');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 2, 3);
+  if (has3) {
+    const tag = w.beginTag(3);
+    w.int32(m.failedDescriptionTopologyEpoch, 'failedDescriptionTopologyEpoch');
+    w.endTag(tag);
+  }
+  if (unknown !== undefined) w.unknownTagsBetween(unknown, 3, Infinity);
 }
 
 function readLastAssignmentConfig(r: Reader, _v: number): LastAssignmentConfig {
