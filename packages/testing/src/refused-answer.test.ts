@@ -64,7 +64,7 @@ const something: Readonly<Record<string, object | readonly object[]>> = {
   OffsetForLeaderEpoch: {
     topics: [{ topic: 't', partitions: [{ partition: 0, currentLeaderEpoch: -1, leaderEpoch: 0 }] }],
   },
-  TxnOffsetCommit: { topics: [{ name: 't', partitions: [commit] }] },
+  TxnOffsetCommit: { topics: [{ name: 't', topicId: new Uint8Array(16).fill(1), partitions: [commit] }] },
   Produce: [
     { acks: -1, topicData: [{ name: 't', topicId, partitionData: [{ index: 0, records: null }] }] },
     { acks: -1, topicData: [{ name: '', topicId, partitionData: [{ index: 0, records: null }] }] },

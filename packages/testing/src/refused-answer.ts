@@ -300,9 +300,10 @@ const ANSWERS = {
   SyncGroup: (errorCode) => newSyncGroupResponse({ errorCode }),
   TxnOffsetCommit: (errorCode, { topics }: TxnOffsetCommitRequest) =>
     newTxnOffsetCommitResponse({
-      topics: topics.map(({ name, partitions }) =>
+      topics: topics.map(({ name, topicId, partitions }) =>
         newTxnOffsetCommitResponseTopic({
           name,
+          topicId,
           partitions: partitions.map(({ partitionIndex }) =>
             newTxnOffsetCommitResponsePartition({ partitionIndex, errorCode }),
           ),

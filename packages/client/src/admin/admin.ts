@@ -105,6 +105,12 @@ export interface ClusterAdmin {
   ): Promise<void>;
   /** Forgets a broker that will not come back. */
   unregisterBroker(id: number, options?: CallOptions): Promise<void>;
+  /**
+   * Removes the registration of a KRaft controller that was shut down for good. Requires Kafka 4.4.
+   * @throws KafkaError CONTROLLER_ID_NOT_REGISTERED, INVALID_REQUEST (it is the active controller),
+   *   CLUSTER_AUTHORIZATION_FAILED, UNSUPPORTED_BY_BROKER
+   */
+  unregisterController(id: number, options?: CallOptions): Promise<void>;
 }
 
 export function createAdmin(cluster: Cluster): Admin {
@@ -214,7 +220,13 @@ function reassignmentsAdmin(door: AdminDoor): ReassignmentsAdmin {
 
 function clusterAdmin(door: AdminDoor): ClusterAdmin {
   return loadedWhenCalled<ClusterAdmin>(
-    { describe: true, features: true, updateFeatures: true, unregisterBroker: true },
+    {
+      describe: true,
+      features: true,
+      updateFeatures: true,
+      unregisterBroker: true,
+      unregisterController: true,
+    },
     async () => {
       const [described, features, quorum] = await Promise.all([
         import('./cluster-info/describe-cluster.ts'),
@@ -226,6 +238,7 @@ function clusterAdmin(door: AdminDoor): ClusterAdmin {
         features: (options) => features.describeFeatures(door, options),
         updateFeatures: (updates, options) => features.updateFeatures(door, updates, options),
         unregisterBroker: (id, options) => quorum.unregisterBroker(door, id, options),
+        unregisterController: (id, options) => quorum.unregisterController(door, id, options),
       };
     },
   );

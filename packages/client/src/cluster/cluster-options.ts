@@ -38,6 +38,11 @@ export interface ClusterOptions {
   /** ms without any answer to Metadata after which only the bootstrap addresses are believed (KIP-1102). Default 300,000. */
   readonly rebootstrapAfter?: number;
   /**
+   * Whether each new connection verifies that it reached the expected broker of the expected cluster (KIP-1242,
+   * Kafka 4.4). Disable it behind a proxy that rewrites cluster or broker ids. Default true.
+   */
+  readonly clusterCheck?: boolean;
+  /**
    * ms that `close` takes at most, with all that it waits for: handlers, last commits, records that are not acknowledged. Default 8,000: container platforms
    * end a process ten seconds after SIGTERM.
    */
@@ -66,6 +71,7 @@ export interface ClusterSettings {
   readonly metadataMaxAge: number;
   readonly metadataIdle: number;
   readonly rebootstrapAfter: number;
+  readonly clusterCheck: boolean;
   readonly closeTimeout: number;
   readonly connectionIdle: number;
   readonly maxResponseBytes: number;
@@ -104,6 +110,7 @@ export function clusterSettings(options: ClusterOptions): ClusterSettings {
     metadataMaxAge: time('metadataMaxAge', options.metadataMaxAge, 300_000),
     metadataIdle: time('metadataIdle', options.metadataIdle, 300_000),
     rebootstrapAfter: time('rebootstrapAfter', options.rebootstrapAfter, 300_000),
+    clusterCheck: options.clusterCheck ?? true,
     closeTimeout: time('closeTimeout', options.closeTimeout, 8_000),
     connectionIdle: time('connectionIdle', options.connectionIdle, 540_000),
     maxResponseBytes: count('maxResponseBytes', options.maxResponseBytes, 128 * 1024 * 1024),

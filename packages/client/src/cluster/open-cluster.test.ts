@@ -26,7 +26,11 @@ import {
   type MetadataRequest,
   type MetadataResponse,
 } from '@moldau/protocol/generated/metadata.ts';
-import { apiVersionsRequest, apiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
+import {
+  apiVersionsRequest,
+  apiVersionsResponse,
+  newApiVersionsResponse,
+} from '@moldau/protocol/generated/api-versions.ts';
 
 import { KafkaError } from '../errors/kafka-error.ts';
 import { inEachWorld, ScriptedBroker, type World } from '../testing/scripted-broker.ts';
@@ -320,6 +324,29 @@ describe('a cluster', () => {
     assert.equal(await ask(cluster, 'any'), 1);
     await cluster.close();
   });
+
+  for (const clusterCheck of [true, false])
+    story(
+      `with clusterCheck=${clusterCheck}, ${clusterCheck ? 'avoids' : 'uses'} an address that another broker took over`,
+      async (told) => {
+        for (const id of [1, 2, 3])
+          told
+            .broker(id)
+            .on(VERSIONS, ({ clusterId, nodeId }) =>
+              clusterId === null || (clusterId === 'c' && nodeId === id)
+                ? told.broker(id).apiVersions()
+                : newApiVersionsResponse({ errorCode: ErrorCode.REBOOTSTRAP_REQUIRED }),
+            );
+        const correct = told.advertised;
+        told.advertised = correct.map((each) => (each.nodeId === 2 ? { ...each, host: 'b3' } : each));
+        const cluster = told.open({ clusterCheck });
+        await cluster.refreshMetadata('start');
+        told.advertised = correct;
+        assert.equal(await ask(cluster, 2), clusterCheck ? 'REBOOTSTRAP_REQUIRED' : 3);
+        if (clusterCheck) assert.equal(await ask(cluster, 2), 2);
+        await cluster.close();
+      },
+    );
 
   story('settles everything when it closes', async (told) => {
     told.broker(2).on(HEARTBEAT, () => undefined);

@@ -264,7 +264,10 @@ class ConnectedCluster implements OpenCluster {
   #connect(broker: number, host: string, port: number): Promise<KafkaConnection> {
     const { clientId, requestTimeout, connectTimeout, maxResponseBytes, maxInFlight, connectionIdle } =
       this.#settings;
+    const { clusterId } = this.image;
+    const isChecked = this.#settings.clusterCheck && clusterId !== null && broker >= 0;
     return openConnection({
+      expectedBroker: isChecked ? { clusterId, nodeId: broker } : undefined,
       network: this.#network,
       clock: this.clock,
       clientId,

@@ -13,17 +13,19 @@ import type { Address, Dialer, Random } from '@moldau/runtime';
 import { connectionChannel } from '../diagnostics/channels.ts';
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import { connectError } from './connect-error.ts';
-import { negotiate } from './handshake.ts';
+import { negotiate, type ExpectedBroker } from './handshake.ts';
 import { KafkaConnection, type KafkaConnectionOptions } from './kafka-connection.ts';
 import type { Authenticator } from './sasl/authenticator.ts';
 
 /** Versions of ApiVersions to begin with, one after the other where a broker closes the connection. */
-const API_VERSIONS: readonly number[] = [4, 3, 0];
+const API_VERSIONS: readonly number[] = [5, 3, 0];
 
 export interface ConnectOptions extends Omit<KafkaConnectionOptions, 'login'> {
   readonly network: Dialer;
   readonly random: Random;
   readonly authenticator: Authenticator | undefined;
+  /** Undefined for a bootstrap address, where any broker may respond. */
+  readonly expectedBroker?: ExpectedBroker | undefined;
   /** ms for TCP, TLS and login. */
   readonly connectTimeout: number;
   /** Gives the attempt up when it is aborted. */
@@ -100,7 +102,7 @@ class Attempt {
     for (const [index, version] of API_VERSIONS.entries()) {
       const connection = await this.#dial();
       try {
-        connection.versions = await negotiate(connection, version);
+        connection.versions = await negotiate(connection, version, this.#options.expectedBroker);
       } catch (error) {
         // Closed in good order and without an answer: the version may be why.
         const closed =

@@ -1,6 +1,6 @@
 // The first words on a connection: which versions does the broker speak? (ApiVersions, KIP-511)
 //
-//   ApiVersions v4 ──answer──> done
+//   ApiVersions v5 ──answer──> done
 //       |  UNSUPPORTED_VERSION, answered with the body of v0, which names the versions of ApiVersions ──> that version
 //       |  the broker closes the connection (some do at a version they do not know) ──> a new connection, v3, then v0 (connect.ts)
 //
@@ -31,9 +31,24 @@ const apiVersionsAnswer: Codec<ApiVersionsResponse> = {
   },
 };
 
-/** Asks what the broker speaks, first in `version`. @throws KafkaError */
-export async function negotiate(connection: KafkaConnection, version: number): Promise<BrokerVersions> {
+/** The broker that the client's metadata locates at an address (KIP-1242). */
+export interface ExpectedBroker {
+  readonly clusterId: string;
+  readonly nodeId: number;
+}
+
+/**
+ * Requests the broker's API versions, first in `version`.
+ * @param expected Kafka 4.4 and later reject the handshake if they are not this broker
+ * @throws KafkaError REBOOTSTRAP_REQUIRED (retriable) if another broker listens at the address
+ */
+export async function negotiate(
+  connection: KafkaConnection,
+  version: number,
+  expected: ExpectedBroker | undefined,
+): Promise<BrokerVersions> {
   const message = newApiVersionsRequest({
+    ...expected,
     clientSoftwareName: CLIENT_SOFTWARE_NAME,
     clientSoftwareVersion: CLIENT_SOFTWARE_VERSION,
   });
@@ -44,6 +59,13 @@ export async function negotiate(connection: KafkaConnection, version: number): P
     const own = answer.apiKeys.find(({ apiKey }) => apiKey === ApiKey.ApiVersions);
     answer = await ask(own === undefined ? 0 : Math.min(own.maxVersion, apiVersionsRequest.highestVersion));
   }
+  if (answer.errorCode === ErrorCode.REBOOTSTRAP_REQUIRED && expected !== undefined)
+    throw brokerError(answer.errorCode, {
+      message: `the broker at this address is not broker ${expected.nodeId} of cluster ${expected.clusterId}`,
+      broker: connection.name,
+      retriable: true,
+      hint: 'The client reloads its metadata. If the error persists, check advertised.listeners and any proxy.',
+    });
   if (answer.errorCode !== 0) throw brokerError(answer.errorCode, { broker: connection.name });
   return new BrokerVersions(answer);
 }

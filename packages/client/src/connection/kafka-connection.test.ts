@@ -249,7 +249,7 @@ describe('the handshake', () => {
       assert.equal(await beat(world, await open(), 4), 4);
       assert.deepEqual(
         broker.seen.map(({ version }) => version),
-        [4, 2, 4],
+        [5, 2, 4],
       );
       assert.equal(broker.accepted, 1);
     },
@@ -264,7 +264,7 @@ describe('the handshake', () => {
     assert.equal(await beat(world, await open(), 4), 4);
     assert.deepEqual(
       broker.seen.map(({ version }) => version),
-      [4, 3, 0, 4],
+      [5, 3, 0, 4],
     );
   });
 

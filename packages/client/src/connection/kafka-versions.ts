@@ -31,6 +31,7 @@ const SINCE: Readonly<Record<string, string>> = {
   DescribeShareGroupOffsets: '4.1',
   AlterShareGroupOffsets: '4.1',
   DeleteShareGroupOffsets: '4.1',
+  UnregisterController: '4.4',
 };
 
 /** Versions of APIs that calls cannot do without, by the first of them. */

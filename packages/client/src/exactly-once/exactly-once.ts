@@ -62,6 +62,7 @@ const OUT_OF_GROUP: ReadonlySet<string> = new Set([
   'UNKNOWN_MEMBER_ID',
   'REBALANCE_IN_PROGRESS',
   'STALE_MEMBER_EPOCH',
+  'GROUP_ID_NOT_FOUND',
   'FENCED_MEMBER_EPOCH',
 ]);
 

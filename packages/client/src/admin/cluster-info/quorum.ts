@@ -22,6 +22,11 @@ import {
   unregisterBrokerRequest,
   unregisterBrokerResponse,
 } from '@moldau/protocol/generated/unregister-broker.ts';
+import {
+  newUnregisterControllerRequest,
+  unregisterControllerRequest,
+  unregisterControllerResponse,
+} from '@moldau/protocol/generated/unregister-controller.ts';
 import { integerFrom, uuidOf } from '../core/arguments.ts';
 import { askOne, type Outcome } from '../core/ask-each.ts';
 import type { CallOptions } from '../core/call-options.ts';
@@ -91,6 +96,10 @@ const describeApi = { request: describeQuorumRequest, response: describeQuorumRe
 const addApi = { request: addRaftVoterRequest, response: addRaftVoterResponse };
 const removeApi = { request: removeRaftVoterRequest, response: removeRaftVoterResponse };
 const unregisterApi = { request: unregisterBrokerRequest, response: unregisterBrokerResponse };
+const unregisterControllerApi = {
+  request: unregisterControllerRequest,
+  response: unregisterControllerResponse,
+};
 
 export function quorumAdmin(door: AdminDoor): QuorumAdmin {
   return {
@@ -139,6 +148,20 @@ export function unregisterBroker(door: AdminDoor, id: number, options: CallOptio
     async (target, request) => {
       const message = newUnregisterBrokerRequest({ brokerId: integerFrom(id, 0, 'a broker id') });
       return done((await door.ask(target, unregisterApi, message, request)).message);
+    },
+    options,
+  );
+}
+
+/** Removes the registration of a controller. See `ClusterAdmin.unregisterController`. */
+export function unregisterController(admin: AdminDoor, id: number, options: CallOptions = {}): Promise<void> {
+  return askOne<void>(
+    admin,
+    'unregistering a controller',
+    'controller',
+    async (target, request) => {
+      const message = newUnregisterControllerRequest({ controllerId: integerFrom(id, 0, 'a controller id') });
+      return done((await admin.ask(target, unregisterControllerApi, message, request)).message);
     },
     options,
   );

@@ -16,7 +16,10 @@ import { movedGroup } from './moved-group.ts';
 
 const api = { request: deleteGroupsRequest, response: deleteGroupsResponse };
 
-/** Errors of a group: NON_EMPTY_GROUP (it has members), GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED. */
+/**
+ * Errors of a group: NON_EMPTY_GROUP (it has members), GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED, and from
+ * Kafka 4.4 GROUP_DELETION_FAILED, whose message has the cause.
+ */
 export function deleteGroups(door: AdminDoor): OneOrMany<string, void, CallOptions> {
   return oneOrMany((groups, options = {}) =>
     askEach<string, void>(
@@ -29,10 +32,13 @@ export function deleteGroups(door: AdminDoor): OneOrMany<string, void, CallOptio
         send: async (target, some, request) => {
           const message = newDeleteGroupsRequest({ groupsNames: [...some] });
           const answer = await door.ask(target, api, message, request);
-          const codes = new Map(answer.message.results.map(({ groupId, errorCode }) => [groupId, errorCode]));
+          const results = new Map(answer.message.results.map((result) => [result.groupId, result]));
           return some.map((group) => {
-            const errorCode = codes.get(group) ?? ErrorCode.UNKNOWN_SERVER_ERROR;
-            return errorCode === 0 ? { value: undefined } : { errorCode };
+            const result = results.get(group);
+            const errorCode = result?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
+            return errorCode === 0
+              ? { value: undefined }
+              : { errorCode, message: result?.errorMessage ?? null };
           });
         },
         place: (group) => ({ group }),

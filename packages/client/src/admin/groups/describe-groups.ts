@@ -250,7 +250,7 @@ function describeStreams(group: DescribedStreamsGroup): GroupDescription {
     type: 'streams',
     state: group.groupState,
     protocolType: 'streams',
-    assignor: '',
+    assignor: group.assignorName ?? '',
     epoch: group.groupEpoch,
     members: group.members.map((member) => ({
       memberId: member.memberId,

@@ -3,9 +3,10 @@
 //   init            transaction coordinator   InitProducerId   (from 3 on with the id that is there already: KIP-360; before, as if there were none)
 //   add-partitions  transaction coordinator   AddPartitionsToTxn 0..3   (4 and later are between brokers)
 //   add-offsets     transaction coordinator   AddOffsetsToTxn
-//   commit-offsets  group coordinator         TxnOffsetCommit ..4, or 5 by protocol 2; 3 and later where the member is to be checked
+//   commit-offsets  group coordinator         TxnOffsetCommit ..4, or 5+ by protocol 2 (6: topic ids); 3+ checks the member
 //   end             transaction coordinator   EndTxn ..4, or 5 by protocol 2
 
+import { ErrorCode, isZeroUuid, uuidEquals } from '@moldau/protocol';
 import {
   addOffsetsToTxnRequest,
   addOffsetsToTxnResponse,
@@ -29,6 +30,7 @@ import {
   newTxnOffsetCommitRequestTopic,
   txnOffsetCommitRequest,
   txnOffsetCommitResponse,
+  type TxnOffsetCommitRequest,
   type TxnOffsetCommitResponse,
 } from '@moldau/protocol/generated/txn-offset-commit.ts';
 
@@ -59,6 +61,8 @@ const COMMIT_WITH_MEMBER = 3;
 /** The first versions of protocol 2. */
 const COMMIT_OF_2 = 5;
 const END_OF_2 = 5;
+/** From this version on, TxnOffsetCommit identifies topics by id (KIP-1319). */
+const COMMIT_BY_ID = 6;
 
 export interface TransactionalId {
   readonly transactionalId: string;
@@ -164,24 +168,35 @@ async function commitOffsets(
     transactionalId,
     groupId,
     ...id,
-    generationId,
+    generationIdOrMemberEpoch: generationId,
     memberId,
     groupInstanceId,
     topics: byTopic(job.offsets).map(([name, offsets]) =>
-      newTxnOffsetCommitRequestTopic({ name, partitions: offsets.map(offsetPartition) }),
+      newTxnOffsetCommitRequestTopic({
+        name,
+        topicId: cluster.image.topics.get(name)?.id ?? new Uint8Array(16),
+        partitions: offsets.map(offsetPartition),
+      }),
     ),
   });
+  // Like the Java producer, fall back to names if the metadata cache lacks the id of any topic.
+  const hasIds = message.topics.every(({ topicId }) => !isZeroUuid(topicId));
   const { message: answer } = await cluster.request(
     { coordinator: 'group', key: groupId },
     COMMIT_OFFSETS,
     message,
     {
       ...(memberId === '' && generationId === -1 ? {} : { minVersion: COMMIT_WITH_MEMBER }),
-      ...(protocol === 2 ? { minVersion: COMMIT_OF_2 } : { maxVersion: COMMIT_OF_2 - 1 }),
+      ...(protocol === 2
+        ? { minVersion: COMMIT_OF_2, ...(hasIds ? {} : { maxVersion: COMMIT_BY_ID - 1 }) }
+        : { maxVersion: COMMIT_OF_2 - 1 }),
       lane: 'group',
     },
   );
-  const { verdict, stored } = readOffsetAnswer(answer, transactionalId, groupId);
+  const { verdict, stored } = readOffsetAnswer(message, answer, transactionalId);
+  const isUnknownId = ({ errorCode }: { errorCode: number }) => errorCode === ErrorCode.UNKNOWN_TOPIC_ID;
+  if (answer.topics.some(({ partitions }) => partitions.some(isUnknownId)))
+    void cluster.refreshMetadata('the group coordinator does not know a topic id').catch(() => {});
   job.offsets = job.offsets.filter((each) => !stored.has(`${each.partition} ${each.topic}`));
   // What the broker said nothing about goes again.
   const missing = verdict.kind === 'ok' && job.offsets.length > 0;
@@ -192,14 +207,18 @@ async function commitOffsets(
 }
 
 /** What became of each offset. */
-export function readOffsetAnswer(
+function readOffsetAnswer(
+  { groupId: group, topics }: TxnOffsetCommitRequest,
   answer: TxnOffsetCommitResponse,
   transactionalId: string,
-  group: string,
 ): { readonly verdict: Verdict; readonly stored: ReadonlySet<string> } {
   const stored = new Set<string>();
   const verdicts: Verdict[] = [];
-  for (const { name, partitions } of answer.topics) {
+  for (const { name: echoed, topicId, partitions } of answer.topics) {
+    const name = isZeroUuid(topicId)
+      ? echoed
+      : topics.find((sent) => uuidEquals(sent.topicId, topicId))?.name;
+    if (name === undefined) continue;
     for (const { partitionIndex, errorCode } of partitions) {
       if (errorCode === 0) stored.add(`${partitionIndex} ${name}`);
       verdicts.push(
