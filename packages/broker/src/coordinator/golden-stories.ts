@@ -1,4 +1,4 @@
-// Stories that a coordinator tells, compared with how they came out before. What is expected was compared with a real Kafka 4.3.1, which tells them word by
+// Stories that a coordinator tells, compared with how they came out before. What is expected was compared with a real Kafka 4.3.1 (streams groups: 4.4.0), which tells them word by
 // word the same (kafka-*-scenarios.ts); so a change of a golden file is a change of behaviour towards clients.
 //
 //   ## name of the story           one after the other in the file

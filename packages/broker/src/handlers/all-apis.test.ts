@@ -281,6 +281,11 @@ const REQUESTS: Readonly<Record<string, Build>> = {
     standbyTasks: [],
     warmupTasks: [],
   }),
+  StreamsGroupTopologyDescriptionUpdate: () => ({
+    groupId: 'streams',
+    memberId: 'a',
+    topologyDescription: { subtopologies: [], globalStores: [] },
+  }),
   SyncGroup: (s) => ({
     groupId: GROUP,
     generationId: s.generationId,
@@ -291,12 +296,16 @@ const REQUESTS: Readonly<Record<string, Build>> = {
   TxnOffsetCommit: (s) => ({
     ...producer(s),
     groupId: GROUP,
-    ...since(s, 3, { generationId: s.generationId, memberId: s.memberId }),
+    ...since(s, 3, { generationIdOrMemberEpoch: s.generationId, memberId: s.memberId }),
     topics: [
-      { name: s.topic, partitions: [{ partitionIndex: 0, committedOffset: 1, committedMetadata: 'm' }] },
+      {
+        ...named(s, 6, 'name'),
+        partitions: [{ partitionIndex: 0, committedOffset: 1, committedMetadata: 'm' }],
+      },
     ],
   }),
   UnregisterBroker: () => ({ brokerId: 77 }),
+  UnregisterController: () => ({ controllerId: 77 }),
   UpdateFeatures: (s) => ({
     timeoutMs: 100,
     featureUpdates: [
@@ -356,7 +365,9 @@ const EXPECTED_ERRORS: Readonly<Record<string, readonly string[]>> = {
   // No group has begun with the partition.
   ShareFetch: ['INVALID_REQUEST'],
   StreamsGroupDescribe: ['GROUP_ID_NOT_FOUND'],
+  StreamsGroupTopologyDescriptionUpdate: ['UNSUPPORTED_VERSION'],
   UnregisterBroker: ['BROKER_ID_NOT_REGISTERED'],
+  UnregisterController: ['CONTROLLER_ID_NOT_REGISTERED'],
   WriteShareGroupState: ['NOT_COORDINATOR'],
 };
 

@@ -77,9 +77,11 @@ import {
 } from './share-group-state.ts';
 import { streamsGroupDescribe } from './streams-group-describe.ts';
 import { streamsGroupHeartbeat } from './streams-group-heartbeat.ts';
+import { streamsGroupTopologyDescriptionUpdate } from './streams-group-topology-description-update.ts';
 import { syncGroup } from './sync-group.ts';
 import { txnOffsetCommit } from './txn-offset-commit.ts';
 import { unregisterBroker } from './unregister-broker.ts';
+import { unregisterController } from './unregister-controller.ts';
 import { updateFeatures } from './update-features.ts';
 import { writeTxnMarkers } from './write-txn-markers.ts';
 
@@ -156,9 +158,11 @@ export function allApis(): ReadonlyMap<number, AnyApi> {
     shareGroupHeartbeat,
     streamsGroupDescribe,
     streamsGroupHeartbeat,
+    streamsGroupTopologyDescriptionUpdate,
     syncGroup,
     txnOffsetCommit,
     unregisterBroker,
+    unregisterController,
     updateFeatures,
     writeShareGroupState,
     writeTxnMarkers,

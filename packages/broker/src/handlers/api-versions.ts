@@ -68,8 +68,14 @@ export function apiVersions(apis: () => Iterable<AnyApi>): AnyApi {
           name: request.clientSoftwareName,
           version: request.clientSoftwareVersion,
         };
-      if (!valid) return apiVersionsAnswer([], ErrorCode.INVALID_REQUEST);
+      const { clusterId, nodeId } = request;
+      // KIP-1242: a client sends both ids or neither.
+      if (!valid || (clusterId === null) !== (nodeId === -1))
+        return apiVersionsAnswer([], ErrorCode.INVALID_REQUEST);
       const { image } = services.metadata;
+      // The client meant to reach another broker, so its metadata is stale.
+      if (clusterId !== null && (clusterId !== image.clusterId || nodeId !== services.brokerId))
+        return apiVersionsAnswer([], ErrorCode.REBOOTSTRAP_REQUIRED);
       const withTelemetry = image.clientMetricsConfigs.size > 0;
       const offered = [...apis()].filter(({ request: api }) => withTelemetry || !TELEMETRY.has(api.apiKey));
       return {

@@ -50,10 +50,10 @@ test('features: what is supported and what holds; a change is seen at once and k
     assert.deepEqual(
       start.levels,
       new Map([
-        ['metadata.version', 30],
+        ['metadata.version', 33],
         ['transaction.version', 2],
         ['group.version', 1],
-        ['share.version', 1],
+        ['share.version', 2],
         ['streams.version', 1],
         ['eligible.leader.replicas.version', 1],
       ]),

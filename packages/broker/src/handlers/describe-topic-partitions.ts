@@ -29,7 +29,9 @@ export const describeTopicPartitions = defineApi<
     const { topics } = services.metadata.image;
     const cursor = request.cursor;
     const response = newDescribeTopicPartitionsResponse();
-    // A topic that there is not takes the place of a partition.
+    // As in Kafka, unknown topics do not count towards the partition limit. The broker's limit bounds them.
+    const maxUnknown = Math.min(request.topics.length, services.settings.maxRequestPartitionSizeLimit);
+    let unknown = 0;
     let room = Math.max(
       1,
       Math.min(request.responsePartitionLimit, services.settings.maxRequestPartitionSizeLimit),
@@ -37,7 +39,7 @@ export const describeTopicPartitions = defineApi<
     const names = await firstNames(
       request.topics.length === 0 ? topics.keys() : request.topics.values().map(({ name }) => name),
       cursor?.topicName ?? '',
-      room + 1,
+      room + maxUnknown + 1,
       () => services.turns.pause(connection),
     );
     for (const name of names) {
@@ -55,7 +57,7 @@ export const describeTopicPartitions = defineApi<
             ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             : ErrorCode.INVALID_TOPIC_EXCEPTION;
         response.topics.push(newDescribeTopicPartitionsResponseTopic({ name, errorCode }));
-        room -= 1;
+        if (++unknown > maxUnknown) room -= 1;
         continue;
       }
       const first = cursor !== null && cursor.topicName === name ? Math.max(0, cursor.partitionIndex) : 0;

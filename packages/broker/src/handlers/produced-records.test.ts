@@ -72,3 +72,29 @@ test('timestamps beyond 2^53 are INVALID_TIMESTAMP, or made right where only the
     assert.equal((await produce(client, 'topic', at(BATCH_MAX_TIMESTAMP_AT))).errorCode, ErrorCode.NONE);
     assert.equal((await readAll(client, 'topic')).length, 2);
   }));
+
+for (const codec of CODEC_NAMES) {
+  test(`${codec}: max.decompressed.message.bytes limits each record of a compressed batch`, () =>
+    simulate({ settings: ['max.decompressed.message.bytes=100'] }, async (cluster) => {
+      const client = await cluster.connect();
+      await createTopic(client, 'default', 1, {});
+      await createTopic(client, 'larger', 1, { 'max.decompressed.message.bytes': '200007' });
+      const send = async (topic: string, sizes: number[]) =>
+        (
+          await produce(
+            client,
+            topic,
+            batchOf(
+              sizes.map((size) => 'v'.repeat(size)),
+              { codec },
+            ),
+          )
+        ).errorCode;
+      const tooLarge = codec === 'none' ? ErrorCode.NONE : ErrorCode.INVALID_RECORD;
+      // A record's body is 7 bytes longer than a value of this size, and 8 bytes longer than a large one.
+      assert.equal(await send('default', [93, 93, 93]), ErrorCode.NONE);
+      assert.equal(await send('default', [1, 94]), tooLarge);
+      assert.equal(await send('larger', [199_999]), ErrorCode.NONE);
+      assert.equal(await send('larger', [200_000]), tooLarge);
+    }));
+}

@@ -76,6 +76,38 @@ test('a program gets the topics that it needs, then its tasks, and keeps them ov
     assert.equal(await beat(client, 3), 'epoch 3');
   }));
 
+test('a version 1 heartbeat returns the group configs and reports missing client tags', () =>
+  simulate(
+    {
+      settings: [
+        ...SETTINGS,
+        'group.streams.rack.aware.assignment.tags=zone,rack',
+        'group.streams.acceptable.recovery.lag=7',
+        'group.streams.task.offset.interval.ms=20000',
+      ],
+    },
+    async (cluster) => {
+      const client = await cluster.connect();
+      await createTopic(client, 'lines');
+      await findCoordinator(client, GROUP);
+      await beat(client, 0);
+      const send = (version: number, memberEpoch: number) => {
+        const fields = {
+          groupId: GROUP,
+          memberId: 'a',
+          memberEpoch,
+          clientTags: [{ key: 'zone', value: 'a' }],
+        };
+        return ask(client, streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse, fields, version);
+      };
+      assert.deepEqual((await send(0, 2)).status, []);
+      const { status, acceptableRecoveryLag, taskOffsetIntervalMs, memberEpoch } = await send(1, 3);
+      assert.deepEqual([memberEpoch, acceptableRecoveryLag, taskOffsetIntervalMs], [3, 7, 20_000]);
+      assert.equal(status?.[0]?.statusCode, 6);
+      assert.match(status[0].statusDetail, /assignment: \[rack\]/);
+    },
+  ));
+
 test('what cannot be made is said', () =>
   simulate({ settings: SETTINGS }, async (cluster) => {
     const client = await cluster.connect();

@@ -14,7 +14,7 @@ export const txnOffsetCommit = defineApi<TxnOffsetCommitRequest, TxnOffsetCommit
   guard,
   pieces: {
     levels: [
-      { asked: 'topics', answered: 'topics', by: ['name'] },
+      { asked: 'topics', answered: 'topics', by: ['name', 'topicId'] },
       { asked: 'partitions', answered: 'partitions', by: ['partitionIndex'] },
     ],
     size: 500,

@@ -2,18 +2,22 @@
 // this broker could do (supported) and which hold now (finalized), and behaves accordingly: with transaction.version 2 a Java producer adds
 // partitions to its transaction by producing to them (KIP-890).
 //
-// All of Kafka 4.3's are here. Two have levels and no effect, since what they bring is always so: every replica may lead without a loss
+// All of Kafka 4.4's are here. Two have levels and no effect, since what they bring is always so: every replica may lead without a loss
 // (eligible.leader.replicas.version), and who keeps the metadata is nothing that a quorum's members would have to agree on (kraft.version).
 
-/** The metadata level of Kafka 4.3 (`4.3-IV0`). There is one format of metadata here, so one level. */
+/** `4.3-IV0` and `4.4-IV2`. Moldau has one metadata format, so these levels all behave alike. */
 const METADATA_VERSION_4_3 = 30;
+const METADATA_VERSION_4_4 = 33;
 
 export const METADATA_VERSION = 'metadata.version';
 export const TRANSACTION_VERSION = 'transaction.version';
 /** From level 1 on there are consumer groups of the new protocol (KIP-848). */
 export const GROUP_VERSION = 'group.version';
 
-/** From level 1 on there are share groups (KIP-932). */
+/**
+ * Level 1 enables share groups (KIP-932). In Kafka, level 2 adds dead-letter queues (KIP-1191). Moldau had them at
+ * level 1 and keeps them there, so that an upgraded cluster does not silently drop dead letters.
+ */
 export const SHARE_VERSION = 'share.version';
 
 /** From level 1 on there are streams groups (KIP-1071). */
@@ -29,10 +33,10 @@ export interface SupportedFeature {
 }
 
 export const SUPPORTED_FEATURES: ReadonlyMap<string, SupportedFeature> = new Map([
-  [METADATA_VERSION, { minVersion: METADATA_VERSION_4_3, maxVersion: METADATA_VERSION_4_3 }],
+  [METADATA_VERSION, { minVersion: METADATA_VERSION_4_3, maxVersion: METADATA_VERSION_4_4 }],
   [TRANSACTION_VERSION, { minVersion: 0, maxVersion: 2 }],
   [GROUP_VERSION, { minVersion: 0, maxVersion: 1 }],
-  [SHARE_VERSION, { minVersion: 0, maxVersion: 1 }],
+  [SHARE_VERSION, { minVersion: 0, maxVersion: 2 }],
   [STREAMS_VERSION, { minVersion: 0, maxVersion: 1 }],
   [ELIGIBLE_LEADER_REPLICAS_VERSION, { minVersion: 0, maxVersion: 1 }],
   [KRAFT_VERSION, { minVersion: 0, maxVersion: 1 }],
@@ -40,10 +44,10 @@ export const SUPPORTED_FEATURES: ReadonlyMap<string, SupportedFeature> = new Map
 
 /** The levels of a new cluster, and of one whose metadata was written before levels were kept. */
 export const DEFAULT_FEATURES: ReadonlyMap<string, number> = new Map([
-  [METADATA_VERSION, METADATA_VERSION_4_3],
+  [METADATA_VERSION, METADATA_VERSION_4_4],
   [TRANSACTION_VERSION, 2],
   [GROUP_VERSION, 1],
-  [SHARE_VERSION, 1],
+  [SHARE_VERSION, 2],
   [STREAMS_VERSION, 1],
   [ELIGIBLE_LEADER_REPLICAS_VERSION, 1],
 ]);

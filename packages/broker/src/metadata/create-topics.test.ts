@@ -67,8 +67,7 @@ describe('CreateTopics', () => {
       [ErrorCode.NONE, 3, 1],
     );
     assert.equal(created?.topicId, image.topics.get('t')?.id);
-    // Kafka 4.3's, and the one of KIP-1191.
-    assert.equal(created?.configs?.length, 33 + 1);
+    assert.equal(created?.configs?.length, 37);
     assert.deepEqual(created?.configs?.find(({ name }) => name === 'retention.ms')?.value, '1');
     assert.deepEqual(image.topicConfigs.get('t'), new Map([['retention.ms', '1']]));
   });

@@ -1,4 +1,4 @@
-// Texts as a Kafka 4.3.1 broker gave them, but for the levels of metadata.version, of which there is one here.
+// Texts as a Kafka 4.3.1 broker gave them, but for the levels of metadata.version, which start at 30 here.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
@@ -36,9 +36,9 @@ describe('UpdateFeatures', () => {
     [start, 'nope', -1, 9, TYPE],
     [without, 'transaction.version', 1, SAFE_DOWNGRADE, "Can't downgrade to a newer version."],
     [without, 'transaction.version', 1, UNSAFE_DOWNGRADE, "Can't downgrade to a newer version."],
-    [start, 'metadata.version', 31, UPGRADE, 'Local controller 0 only supports versions 30-30'],
-    [start, 'metadata.version', 29, SAFE_DOWNGRADE, 'Local controller 0 only supports versions 30-30'],
-    [start, 'metadata.version', 0, SAFE_DOWNGRADE, 'Local controller 0 only supports versions 30-30'],
+    [start, 'metadata.version', 34, UPGRADE, 'Local controller 0 only supports versions 30-33'],
+    [start, 'metadata.version', 29, SAFE_DOWNGRADE, 'Local controller 0 only supports versions 30-33'],
+    [start, 'metadata.version', 0, SAFE_DOWNGRADE, 'Local controller 0 only supports versions 30-33'],
   ];
   for (const [image, feature, level, upgradeType, problem] of refusals) {
     it(`refuses ${feature} ${level}, upgrade type ${upgradeType}: ${problem}`, () => {
@@ -58,7 +58,7 @@ describe('UpdateFeatures', () => {
     [start, 'transaction.version', 2, UPGRADE, 2],
     [start, 'transaction.version', 2, SAFE_DOWNGRADE, 2],
     [without, 'transaction.version', 2, UPGRADE, 2],
-    [start, 'metadata.version', 30, UPGRADE, 30],
+    [start, 'metadata.version', 33, UPGRADE, 33],
     [start, 'group.version', 0, SAFE_DOWNGRADE, undefined],
     [start, 'kraft.version', 1, UPGRADE, 1],
     [start, 'eligible.leader.replicas.version', 0, SAFE_DOWNGRADE, undefined],

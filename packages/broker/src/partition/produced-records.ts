@@ -2,6 +2,7 @@
 // walked over, not read. Where single records are to blame they are named (KIP-467), so that the client can tell its user which records were wrong
 // and which only stood beside them.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { batchCodecId } from '@moldau/protocol/records/batch-header.ts';
 import { RecordWalk, type RecordRefusal, type RecordRules } from '@moldau/protocol/records/record-walk.ts';
 import type { TopicConfig } from '../settings/topic-config.ts';
 import type { ProduceProblem, RecordProblem } from './produce-problem.ts';
@@ -14,6 +15,7 @@ export class ProducedRecords implements RecordRules {
   readonly needsKey: boolean;
   readonly oldest: number;
   readonly newest: number;
+  readonly maxRecordBytes: number;
   readonly #config: TopicConfig;
   readonly #walk: RecordWalk;
   #refused = 0;
@@ -27,6 +29,8 @@ export class ProducedRecords implements RecordRules {
     this.needsKey = config.log.compacts;
     this.oldest = createTime ? nowMs - config.messageTimestampBeforeMaxMs : Number.NEGATIVE_INFINITY;
     this.newest = createTime ? nowMs + config.messageTimestampAfterMaxMs : Number.POSITIVE_INFINITY;
+    // As in Kafka, only max.message.bytes limits an uncompressed batch.
+    this.maxRecordBytes = batchCodecId(batch, 0) === 0 ? 2 ** 31 - 1 : config.maxDecompressedMessageBytes;
     this.#walk = new RecordWalk(batch, 0, this);
   }
 

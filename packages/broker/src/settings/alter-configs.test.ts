@@ -1,4 +1,4 @@
-// Codes and messages as a Kafka 4.3.1 broker gave them.
+// Codes and messages as a Kafka 4.4.0 broker gave them.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
@@ -205,7 +205,7 @@ describe('IncrementalAlterConfigs', () => {
       'consumer.session.timeout.ms',
       '100',
       'INVALID_CONFIG',
-      'consumer.session.timeout.ms must be greater than or equal to group.consumer.min.session.timeout.ms',
+      'consumer.session.timeout.ms must be in the range 45000 to 60000 inclusive.',
     ],
     [
       'GROUP',
@@ -214,7 +214,7 @@ describe('IncrementalAlterConfigs', () => {
       'consumer.heartbeat.interval.ms',
       '100000',
       'INVALID_CONFIG',
-      'consumer.heartbeat.interval.ms must be less than or equal to group.consumer.max.heartbeat.interval.ms',
+      'consumer.heartbeat.interval.ms must be in the range 5000 to 15000 inclusive.',
     ],
     ['GROUP', 'g', 'SET', 'consumer.session.timeout.ms', '46000', 'NONE', null],
     ['GROUP', 'g', 'SET', 'nope', '1', 'INVALID_CONFIG', 'Unknown group config name: nope'],
@@ -234,7 +234,43 @@ describe('IncrementalAlterConfigs', () => {
       'streams.num.standby.replicas',
       '9',
       'INVALID_CONFIG',
-      'streams.num.standby.replicas must be less than or equal to group.streams.max.standby.replicas',
+      'streams.num.standby.replicas must be less than or equal to 2',
+    ],
+    [
+      'GROUP',
+      'g',
+      'SET',
+      'streams.task.offset.interval.ms',
+      '1',
+      'INVALID_CONFIG',
+      'streams.task.offset.interval.ms must be greater than or equal to 15000',
+    ],
+    [
+      'GROUP',
+      'g',
+      'SET',
+      'streams.assignor.name',
+      'x',
+      'INVALID_CONFIG',
+      "streams.assignor.name 'x' is not a registered task assignor. Registered assignors are: [sticky].",
+    ],
+    [
+      'GROUP',
+      'g',
+      'SET',
+      'streams.rack.aware.assignment.tags',
+      'a, a',
+      'INVALID_CONFIG',
+      'streams.rack.aware.assignment.tags must not contain duplicate tag keys.',
+    ],
+    [
+      'GROUP',
+      'g',
+      'SET',
+      'errors.deadletterqueue.topic.name',
+      '__x',
+      'INVALID_CONFIG',
+      "errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'",
     ],
     ['CLIENT_METRICS', 'm', 'SET', 'a', '1', 'INVALID_REQUEST', 'Unknown client metrics configuration: a'],
     [

@@ -12,6 +12,7 @@ import { parseSetting } from './setting-value.ts';
 import { definitionOf, SettingValues } from './setting-values.ts';
 import type { SettingValue } from './setting.ts';
 import { shareSettings, type ShareSettings } from './share-settings.ts';
+import { streamsBrokerConfig, type StreamsBrokerConfig } from './streams-group-config.ts';
 import { tokenSettings, type TokenSettings } from './token-settings.ts';
 import type { JumpLimits } from '../time/jump-guard.ts';
 
@@ -117,8 +118,7 @@ export interface BrokerSettings {
 
   readonly share: ShareSettings;
   readonly consumer: ConsumerGroupsSettings;
-  /** `group.streams.max.size`: members of one group. */
-  readonly streamsGroupMaxSize: number;
+  readonly streams: StreamsBrokerConfig;
 }
 
 export interface SettingsOutcome {
@@ -262,7 +262,7 @@ function typed(values: SettingValues, given: ReadonlyMap<string, string>): Broke
     share: shareSettings(values),
     consumer: consumerGroupsSettings(values),
     tokens: tokenSettings(values),
-    streamsGroupMaxSize: values.number('group.streams.max.size'),
+    streams: streamsBrokerConfig(values),
     ...authorization(values),
     ...transactions(values),
   };

@@ -8,7 +8,7 @@ import { ConfigResourceType } from './config-resource.ts';
 import { ConfigSource } from './config-source.ts';
 import { describeConfigs, type DescribedConfig, type DescribedResource } from './describe-configs.ts';
 
-/** What Kafka 4.3.1 tells of a topic with retention.ms=1000 and cleanup.policy=compact,delete: name, type, value, source, names of the synonyms. */
+/** What Kafka 4.4.0 tells of a topic with retention.ms=1000 and cleanup.policy=compact,delete: name, type, value, source, names of the synonyms. */
 // oxfmt-ignore
 const OF_KAFKA: readonly (readonly [string, number, string, keyof typeof ConfigSource, readonly string[]])[] = [
   ['cleanup.policy', 7, 'compact,delete', 'DYNAMIC_TOPIC_CONFIG', ['cleanup.policy', 'log.cleanup.policy']],
@@ -28,6 +28,7 @@ const OF_KAFKA: readonly (readonly [string, number, string, keyof typeof ConfigS
   ['local.retention.bytes', 5, '-2', 'DEFAULT_CONFIG', ['log.local.retention.bytes']],
   ['local.retention.ms', 5, '-2', 'DEFAULT_CONFIG', ['log.local.retention.ms']],
   ['max.compaction.lag.ms', 5, '9223372036854775807', 'DEFAULT_CONFIG', ['log.cleaner.max.compaction.lag.ms']],
+  ['max.decompressed.message.bytes', 3, '2147483639', 'DEFAULT_CONFIG', ['max.decompressed.message.bytes']],
   ['max.message.bytes', 3, '1048588', 'DEFAULT_CONFIG', ['message.max.bytes']],
   ['message.timestamp.after.max.ms', 5, '3600000', 'DEFAULT_CONFIG', ['log.message.timestamp.after.max.ms']],
   ['message.timestamp.before.max.ms', 5, '9223372036854775807', 'DEFAULT_CONFIG', ['log.message.timestamp.before.max.ms']],
@@ -36,6 +37,8 @@ const OF_KAFKA: readonly (readonly [string, number, string, keyof typeof ConfigS
   ['min.compaction.lag.ms', 5, '0', 'DEFAULT_CONFIG', ['log.cleaner.min.compaction.lag.ms']],
   ['min.insync.replicas', 3, '1', 'DEFAULT_CONFIG', ['min.insync.replicas']],
   ['preallocate', 1, 'false', 'DEFAULT_CONFIG', ['log.preallocate']],
+  ['remote.copy.lag.bytes', 5, '-1', 'DEFAULT_CONFIG', ['log.remote.copy.lag.bytes']],
+  ['remote.copy.lag.ms', 5, '0', 'DEFAULT_CONFIG', ['log.remote.copy.lag.ms']],
   ['remote.log.copy.disable', 1, 'false', 'DEFAULT_CONFIG', []],
   ['remote.log.delete.on.disable', 1, 'false', 'DEFAULT_CONFIG', []],
   ['remote.storage.enable', 1, 'false', 'DEFAULT_CONFIG', []],

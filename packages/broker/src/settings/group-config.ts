@@ -6,6 +6,7 @@ import { ConfigSource, type BrokerConfigLayer } from './config-source.ts';
 import { resolveConfig, type ResolvedConfig } from './resolve-config.ts';
 import { parseSetting } from './setting-value.ts';
 import type { SettingDefinition } from './setting.ts';
+import { STICKY_ASSIGNOR } from './streams-group-config.ts';
 import type { Synonym } from './topic-synonyms.ts';
 
 /**
@@ -57,6 +58,8 @@ const BOUNDS: readonly (readonly [name: string, min: string | undefined, max: st
     'group.share.max.partition.max.record.locks',
   ],
   ['streams.num.standby.replicas', undefined, 'group.streams.max.standby.replicas'],
+  ['streams.num.warmup.replicas', undefined, 'group.streams.max.warmup.replicas'],
+  ['streams.task.offset.interval.ms', 'group.streams.min.task.offset.interval.ms', undefined],
 ];
 
 /** Every problem with what is set for a group, in Kafka's words; the first is what Kafka answers (INVALID_CONFIG). */
@@ -81,18 +84,39 @@ export function groupConfigProblems(
   const value = (name: string): number =>
     resolveGroupConfig(GROUP_SETTINGS.get(name) as SettingDefinition, configs, layers)?.value as number;
   for (const [name, min, max] of BOUNDS.filter(([name]) => configs.has(name))) {
-    if (min !== undefined && value(name) < brokerNumber(min, layers)) {
-      problems.push(`${name} must be greater than or equal to ${min}`);
-    } else if (max !== undefined && value(name) > brokerNumber(max, layers)) {
-      problems.push(`${name} must be less than or equal to ${max}`);
-    }
+    const lowest = min === undefined ? -Infinity : brokerNumber(min, layers);
+    const highest = max === undefined ? Infinity : brokerNumber(max, layers);
+    if (value(name) >= lowest && value(name) <= highest) continue;
+    if (min === undefined) problems.push(`${name} must be less than or equal to ${highest}`);
+    else if (max === undefined) problems.push(`${name} must be greater than or equal to ${lowest}`);
+    else problems.push(`${name} must be in the range ${lowest} to ${highest} inclusive.`);
   }
+  problems.push(...textProblems(configs));
   for (const kind of ['consumer', 'share', 'streams']) {
     const [session, heartbeat] = [`${kind}.session.timeout.ms`, `${kind}.heartbeat.interval.ms`];
     if ((configs.has(session) || configs.has(heartbeat)) && value(session) <= value(heartbeat)) {
       problems.push(`${session} must be greater than ${heartbeat}`);
     }
   }
+  return problems;
+}
+
+function textProblems(configs: ConfigOverrides): string[] {
+  const problems: string[] = [];
+  const tags =
+    configs
+      .get('streams.rack.aware.assignment.tags')
+      ?.trim()
+      .split(/\s*,\s*/) ?? [];
+  if (new Set(tags).size < tags.length)
+    problems.push('streams.rack.aware.assignment.tags must not contain duplicate tag keys.');
+  const assignor = configs.get('streams.assignor.name')?.trim() ?? STICKY_ASSIGNOR;
+  if (assignor !== STICKY_ASSIGNOR)
+    problems.push(
+      `streams.assignor.name '${assignor}' is not a registered task assignor. Registered assignors are: [${STICKY_ASSIGNOR}].`,
+    );
+  if (configs.get('errors.deadletterqueue.topic.name')?.trim().startsWith('__') === true)
+    problems.push("errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'");
   return problems;
 }
 

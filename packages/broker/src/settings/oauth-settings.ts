@@ -23,12 +23,21 @@ export function oauthSettings(listener: string, general: SettingValues): OauthSe
     PLACE.test(keysUrl),
     `sasl.oauthbearer.jwks.endpoint.url of the listener ${listener}: OAUTHBEARER needs the address of the keys that sign tokens, as https://... or file://...`,
   );
+  const expectedIssuer = values.text('sasl.oauthbearer.expected.issuer') || undefined;
+  const expectedAudience = values.list('sasl.oauthbearer.expected.audience');
+  // Without these checks, a JWT that the same provider issued for another service would authenticate here.
+  const verified = { issuer: expectedIssuer !== undefined, audience: expectedAudience.length > 0 };
+  for (const [claim, isVerified] of Object.entries(verified))
+    values.require(
+      isVerified || values.boolean(`sasl.oauthbearer.allow.unverified.${claim}`),
+      `Listener ${listener} would accept a JWT with any ${claim}. Set sasl.oauthbearer.expected.${claim}, or opt out with sasl.oauthbearer.allow.unverified.${claim}=true.`,
+    );
   return {
     keysUrl,
     refreshMs: values.number('sasl.oauthbearer.jwks.endpoint.refresh.ms'),
     retryMs: values.number('sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms'),
-    expectedIssuer: values.text('sasl.oauthbearer.expected.issuer') ?? undefined,
-    expectedAudience: values.list('sasl.oauthbearer.expected.audience'),
+    expectedIssuer,
+    expectedAudience,
     clockSkewSeconds: values.number('sasl.oauthbearer.clock.skew.seconds'),
     userClaim: values.text('sasl.oauthbearer.sub.claim.name') as string,
   };

@@ -140,14 +140,11 @@ describe('the value of a setting', () => {
 
 describe('the definitions', () => {
   it('are all there', () => {
-    // Those for dead letters (KIP-1191) are of Kafka 4.4.
-    const of43 = ({ name }: SettingDefinition): boolean =>
-      !/^(?:moldau|errors\.deadletterqueue)\./.test(name);
-    assert.equal([...TOPIC_SETTINGS.values()].filter(of43).length, 34);
-    assert.equal([...GROUP_SETTINGS.values()].filter(of43).length, 17);
-    const kafkas = [...BROKER_SETTINGS.values()].filter(of43);
-    // Two of them are settings of Kafka's authorizer, which its table of broker settings does not have.
-    assert.equal(kafkas.length, 360 + 2);
+    const isKafkas = ({ name }: SettingDefinition): boolean => !name.startsWith('moldau.');
+    assert.equal([...TOPIC_SETTINGS.values()].filter(isKafkas).length, 38);
+    assert.equal([...GROUP_SETTINGS.values()].filter(isKafkas).length, 27);
+    // Kafka's table of broker configs lacks the two configs of its authorizer.
+    assert.equal([...BROKER_SETTINGS.values()].filter(isKafkas).length, 379 + 2);
   });
 
   it('say what each setting does that the broker acts on', () => {

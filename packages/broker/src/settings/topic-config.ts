@@ -14,6 +14,8 @@ export interface TopicConfig {
   /** What the log needs. */
   readonly log: LogConfig;
   readonly maxMessageBytes: number;
+  /** Limit on one record of a compressed batch, after decompression. */
+  readonly maxDecompressedMessageBytes: number;
   readonly messageTimestampType: 'CreateTime' | 'LogAppendTime';
   /** `Number.MAX_SAFE_INTEGER`: no bound. */
   readonly messageTimestampBeforeMaxMs: number;
@@ -84,6 +86,7 @@ export function topicConfigFrom(
       minCleanableDirtyRatio: number('min.cleanable.dirty.ratio'),
     },
     maxMessageBytes: number('max.message.bytes'),
+    maxDecompressedMessageBytes: number('max.decompressed.message.bytes'),
     messageTimestampType: value('message.timestamp.type') as TopicConfig['messageTimestampType'],
     messageTimestampBeforeMaxMs: number('message.timestamp.before.max.ms'),
     messageTimestampAfterMaxMs: number('message.timestamp.after.max.ms'),

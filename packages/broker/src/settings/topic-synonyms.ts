@@ -37,11 +37,14 @@ const WITH_LOG = [
   'message.timestamp.after.max.ms',
   'local.retention.ms',
   'local.retention.bytes',
+  'remote.copy.lag.ms',
+  'remote.copy.lag.bytes',
 ];
 const WITH_LOG_CLEANER = ['delete.retention.ms', 'min.compaction.lag.ms', 'max.compaction.lag.ms'];
 const UNCHANGED = [
   'unclean.leader.election.enable',
   'min.insync.replicas',
+  'max.decompressed.message.bytes',
   'compression.type',
   'compression.gzip.level',
   'compression.lz4.level',

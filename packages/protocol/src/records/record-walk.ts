@@ -20,6 +20,8 @@ export interface RecordRules {
   /** The timestamps that are allowed, in ms; a record without one (-1) always is, one that is no safe integer never. */
   readonly oldest: number;
   readonly newest: number;
+  /** `max.decompressed.message.bytes`: a larger record body ends the walk with a RecordError. Default: no limit. */
+  readonly maxRecordBytes?: number;
   /** Called for each record that breaks one of them; `index` counts from 0. */
   refuse(index: number, why: RecordRefusal, timestamp: number): void;
 }
@@ -67,6 +69,7 @@ export class RecordWalk {
   readonly #rules: RecordRules;
   readonly #oldest: number;
   readonly #newest: number;
+  readonly #maxRecordBytes: number;
   #maxTimestamp = NO_TIMESTAMP;
   /** Records that have been walked over. */
   #read = 0;
@@ -91,6 +94,7 @@ export class RecordWalk {
     this.#count = batchRecordCount(batch, at);
     this.#baseTimestamp = batchBaseTimestamp(batch, at);
     this.#rules = rules;
+    this.#maxRecordBytes = rules.maxRecordBytes ?? 2 ** 31 - 1;
     this.#oldest = Math.max(rules.oldest, Number.MIN_SAFE_INTEGER);
     this.#newest = Math.min(rules.newest, Number.MAX_SAFE_INTEGER);
   }
@@ -132,6 +136,8 @@ export class RecordWalk {
     const lowest = this.#oldest - this.#baseTimestamp;
     const highest = this.#newest - this.#baseTimestamp;
     const { needsKey } = this.#rules;
+    // Zigzag-encoded, like the size that it is compared with.
+    const maxSize = Math.min(this.#maxRecordBytes, 0x7ff_ffff) * 2;
     let read = this.#read;
     let newest = LOWEST_INT32;
     while (read < count && end - at >= MIN_RECORD_SIZE) {
@@ -141,7 +147,7 @@ export class RecordWalk {
       if (size >= 0x4000) size = (size & 0x3fff) | (bytes[next++]! << 14);
       if (size >= 0x20_0000) size = (size & 0x1f_ffff) | (bytes[next++]! << 21);
       const recordEnd = next + (size >> 1);
-      if ((size & 1) === 1 || size >= 0x1000_0000 || recordEnd > end) break;
+      if ((size & 1) === 1 || size > maxSize || recordEnd > end) break;
       next++;
 
       let time = bytes[next++]!;
@@ -236,6 +242,10 @@ export class RecordWalk {
     switch (this.#next) {
       case SIZE:
         if (value <= 0) throw this.#error(`its size is ${value}`);
+        if (value > this.#maxRecordBytes)
+          throw this.#error(
+            `its size is ${value} bytes, which exceeds max.decompressed.message.bytes (${this.#maxRecordBytes})`,
+          );
         this.#left = value;
         this.#next = ATTRIBUTES;
         return;

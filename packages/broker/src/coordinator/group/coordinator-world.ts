@@ -154,6 +154,8 @@ export class CoordinatorWorld {
         offsetCommit: (request, client) => coordinator.offsetCommit(request, client),
         offsetFetch: (request, client) => coordinator.offsetFetch(request, client),
         streamsGroupDescribe: (request) => coordinator.streamsGroupDescribe(request),
+        streamsGroupTopologyDescriptionUpdate: (request) =>
+          coordinator.streamsGroupTopologyDescriptionUpdate(request),
         streamsGroupHeartbeat: async (request, client) => {
           const { response, missing } = await coordinator.streamsGroupHeartbeat(request, client);
           for (const { name, partitions } of missing)

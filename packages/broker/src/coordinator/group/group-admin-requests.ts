@@ -9,7 +9,10 @@ import type {
   DescribeGroupsRequest,
   DescribeGroupsResponse,
 } from '@moldau/protocol/generated/describe-groups.ts';
-import { newDeleteGroupsResponse } from '@moldau/protocol/generated/delete-groups.ts';
+import {
+  newDeletableGroupResult,
+  newDeleteGroupsResponse,
+} from '@moldau/protocol/generated/delete-groups.ts';
 import type {
   DeletableGroupResult,
   DeleteGroupsRequest,
@@ -162,10 +165,12 @@ export async function handleDeleteGroups(
         const errors = await shards.decideIn<DeleteGroupsAnswer>(partition, (state, context) =>
           deleteGroups(state, context, groupIds),
         );
-        return groupIds.map((groupId, at) => ({ groupId, errorCode: ErrorCode[errors[at] ?? 'NONE'] }));
+        return groupIds.map((groupId, at) =>
+          newDeletableGroupResult({ groupId, errorCode: ErrorCode[errors[at] ?? 'NONE'] }),
+        );
       } catch (error) {
         const errorCode = ErrorCode[unanswered(error)];
-        return groupIds.map((groupId) => ({ groupId, errorCode }));
+        return groupIds.map((groupId) => newDeletableGroupResult({ groupId, errorCode }));
       }
     },
   );

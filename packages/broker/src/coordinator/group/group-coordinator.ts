@@ -18,6 +18,10 @@ import type {
 } from '@moldau/protocol/generated/streams-group-describe.ts';
 import type { StreamsGroupHeartbeatRequest } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
 import type {
+  StreamsGroupTopologyDescriptionUpdateRequest,
+  StreamsGroupTopologyDescriptionUpdateResponse,
+} from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
+import type {
   ShareGroupHeartbeatRequest,
   ShareGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/share-group-heartbeat.ts';
@@ -84,6 +88,7 @@ import {
 import type { ShareStates } from './share/share-states.ts';
 import { handleStreamsGroupDescribe } from './streams/streams-description.ts';
 import { handleStreamsGroupHeartbeat, type StreamsHeartbeatAnswer } from './streams/streams-requests.ts';
+import { handleTopologyDescriptionUpdate } from './streams/topology-description.ts';
 import { completeTransaction, handleTxnOffsetCommit } from './transaction-requests.ts';
 
 export type { ClientContext } from './membership-requests.ts';
@@ -233,6 +238,12 @@ export class GroupCoordinator {
   /** `authorizedOperations` is left for the handler to fill in. */
   streamsGroupDescribe(request: StreamsGroupDescribeRequest): Promise<StreamsGroupDescribeResponse> {
     return handleStreamsGroupDescribe(this.#shards, request);
+  }
+
+  streamsGroupTopologyDescriptionUpdate(
+    request: StreamsGroupTopologyDescriptionUpdateRequest,
+  ): Promise<StreamsGroupTopologyDescriptionUpdateResponse> {
+    return handleTopologyDescriptionUpdate(this.#shards, request);
   }
 
   describeShareGroupOffsets(

@@ -27,7 +27,7 @@ export function groupSettingsOf(
       assignors: assignors.length === 0 ? DEFAULT_GROUP_SETTINGS.consumer.assignors : assignors,
       of: (groupId) => consumers.of(groupId),
     },
-    streams: { maxSize: settings.streamsGroupMaxSize, of: (groupId) => streams.of(groupId) },
+    streams: { ...settings.streams, of: (groupId) => streams.of(groupId) },
     minSessionTimeoutMs: settings.groupMinSessionTimeoutMs,
     maxSessionTimeoutMs: settings.groupMaxSessionTimeoutMs,
     initialRebalanceDelayMs: settings.groupInitialRebalanceDelayMs,

@@ -294,16 +294,20 @@ export class GroupTranscript {
       producerId: -1,
       producerEpoch: -1,
     };
-    const ids =
-      member === undefined ? { groupId: this.groupId } : this.#member(member, options.memberOptions ?? {});
+    const { generationId, ...ids } =
+      member === undefined
+        ? { groupId: this.groupId, generationId: -1 }
+        : this.#member(member, options.memberOptions ?? {});
     const request = newTxnOffsetCommitRequest({
       ...ids,
+      generationIdOrMemberEpoch: generationId,
       transactionalId: options.transactionalId ?? this.#transactionalId(producer),
       producerId: options.producerId ?? producerId,
       producerEpoch: options.producerEpoch ?? producerEpoch,
       topics: [
         {
           name: topic,
+          topicId: new Uint8Array(16),
           partitions: [
             {
               partitionIndex: 0,

@@ -35,5 +35,8 @@ export function withoutMembers<Group extends MemberGroup<unknown>>(
     members.delete(memberId);
     targets.delete(memberId);
   }
-  return { ...group, members, targets, groupEpoch: group.groupEpoch + 1 };
+  const groupEpoch = group.groupEpoch + 1;
+  // An empty group has nothing to assign. Its next member does not wait for the assignment interval.
+  const assignment = members.size === 0 ? { assignmentEpoch: groupEpoch, assignedAtMs: 0 } : {};
+  return { ...group, members, targets, groupEpoch, ...assignment };
 }

@@ -95,7 +95,7 @@ export function refusalOfCommit(
   const { isClassic, memberEpoch } = member;
   if (!isTransactional && !isClassic && apiVersion < MEMBER_EPOCH_VERSION) return 'UNSUPPORTED_VERSION';
   if (generationId === memberEpoch) return 'NONE';
-  const stale = isClassic || isTransactional ? 'ILLEGAL_GENERATION' : 'STALE_MEMBER_EPOCH';
+  const stale = isClassic ? 'ILLEGAL_GENERATION' : 'STALE_MEMBER_EPOCH';
   if (generationId > memberEpoch) return stale;
   const isItsSince = (partition: Partition): boolean =>
     generationId >= (member.ownsSince(partition) ?? Infinity);

@@ -33,7 +33,7 @@ async function begin(settings: Partial<GroupSettings> = {}) {
       ...by,
       transactionalId,
       groupId: 'g',
-      topics: [{ name: 'orders', partitions: [partition] }],
+      topics: [{ name: 'orders', topicId: new Uint8Array(16), partitions: [partition] }],
     });
     void world.coordinator.txnOffsetCommit(request, world.client(apiVersion)).then(({ topics }) => {
       errors.push(errorName(topics[0]?.partitions[0]?.errorCode ?? -1));

@@ -13,6 +13,7 @@ import type {
   TxnOffsetCommitRequest,
   TxnOffsetCommitResponse,
 } from '@moldau/protocol/generated/txn-offset-commit.ts';
+import { uuidToString } from '@moldau/protocol/uuid.ts';
 import type { TransactionMarker } from '../../partition/transaction-marker.ts';
 import { GROUP_METADATA_TOPIC } from '../../settings/internal-topics.ts';
 import { appendErrorOf, CoordinatorError } from '../coordinator-error.ts';
@@ -34,6 +35,8 @@ const ADDS_PARTITION_VERSION = 5;
 const LOADING_VERSION = 2;
 /** Older clients do not know TRANSACTION_ABORTABLE. */
 const ABORTABLE_VERSION = 4;
+/** KIP-1319: topics are identified by id, and clients handle STALE_MEMBER_EPOCH and GROUP_ID_NOT_FOUND. */
+const TOPIC_IDS_VERSION = 6;
 
 export async function handleTxnOffsetCommit(
   shards: GroupShards,
@@ -43,18 +46,21 @@ export async function handleTxnOffsetCommit(
   client: ClientContext,
 ): Promise<TxnOffsetCommitResponse> {
   const partitions = new CommitPartitions(catalog);
-  const topics = message.topics.map((topic) => ({
-    name: topic.name,
-    partitions: partitions.add(topic.name, topic.partitions),
+  const byId = client.apiVersion >= TOPIC_IDS_VERSION;
+  const topics = message.topics.map(({ name, topicId, partitions: requested }) => ({
+    name,
+    topicId,
+    partitions: partitions.add(byId ? catalog.topicName(uuidToString(topicId)) : name, requested),
   }));
   if (partitions.known.length > 0) {
-    const { groupId, memberId, groupInstanceId, generationId, producerId, producerEpoch } = message;
+    const { groupId, memberId, groupInstanceId, producerId, producerEpoch } = message;
     const producer = { producerId, producerEpoch };
     const request = {
       groupId,
       memberId,
       groupInstanceId,
-      generationId,
+      generationId: message.generationIdOrMemberEpoch,
+      acceptsGroupNotFound: byId,
       producer,
       partitions: partitions.known,
     };
@@ -71,6 +77,7 @@ function asKnownBy(apiVersion: number, error: ErrorName): ErrorName {
   if (error === 'COORDINATOR_LOAD_IN_PROGRESS' && apiVersion < LOADING_VERSION)
     return 'COORDINATOR_NOT_AVAILABLE';
   if (error === 'TRANSACTION_ABORTABLE' && apiVersion < ABORTABLE_VERSION) return 'INVALID_TXN_STATE';
+  if (error === 'STALE_MEMBER_EPOCH' && apiVersion < TOPIC_IDS_VERSION) return 'ILLEGAL_GENERATION';
   return error;
 }
 

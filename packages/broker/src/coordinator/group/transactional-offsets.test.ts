@@ -230,6 +230,7 @@ class Run {
             return commitTransactionalOffsets(state, context, {
               ...this.#commit(what),
               producer: this.#producer(what.producer),
+              acceptsGroupNotFound: false,
             });
           case 'delete-offsets':
             return deleteOffsets(state, context, what.group, [{ topic: what.topic, partitions: [0] }]);

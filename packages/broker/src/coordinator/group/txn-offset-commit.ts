@@ -15,7 +15,11 @@ import { refusalOfCommit } from './offset-group.ts';
 export type TxnCommitRequest = Pick<
   CommitRequest,
   'groupId' | 'memberId' | 'groupInstanceId' | 'generationId' | 'partitions'
-> & { readonly producer: TransactionalProducer };
+> & {
+  readonly producer: TransactionalProducer;
+  /** False before version 6: those clients expect ILLEGAL_GENERATION for an unknown group (KIP-1319). */
+  readonly acceptsGroupNotFound: boolean;
+};
 
 export function commitTransactionalOffsets(
   state: GroupState,
@@ -36,9 +40,11 @@ export function commitTransactionalOffsets(
   return { records, changes: [], replies: [{ to: context.reply, answer }], producer: request.producer };
 }
 
-function refusalWithoutGroup(state: GroupState, { groupId, generationId }: TxnCommitRequest): ErrorName {
+function refusalWithoutGroup(state: GroupState, request: TxnCommitRequest): ErrorName {
+  const { groupId, generationId, acceptsGroupNotFound } = request;
   if (state.shares.get(groupId) !== undefined) return 'GROUP_ID_NOT_FOUND';
-  return generationId >= 0 ? 'ILLEGAL_GENERATION' : refusalOfNewGroup(state);
+  if (generationId < 0) return refusalOfNewGroup(state);
+  return acceptsGroupNotFound ? 'GROUP_ID_NOT_FOUND' : 'ILLEGAL_GENERATION';
 }
 
 function refusal(group: ClassicGroup, request: TxnCommitRequest): ErrorName {

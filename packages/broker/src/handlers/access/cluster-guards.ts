@@ -74,6 +74,11 @@ import {
   type UnregisterBrokerResponse,
 } from '@moldau/protocol/generated/unregister-broker.ts';
 import {
+  newUnregisterControllerResponse,
+  type UnregisterControllerRequest,
+  type UnregisterControllerResponse,
+} from '@moldau/protocol/generated/unregister-controller.ts';
+import {
   newUpdateFeaturesResponse,
   type UpdateFeaturesRequest,
   type UpdateFeaturesResponse,
@@ -174,6 +179,11 @@ export const listConfigResources = needs<ListConfigResourcesRequest, ListConfigR
 export const unregisterBroker = needs<UnregisterBrokerRequest, UnregisterBrokerResponse>(
   AclOperation.ALTER,
   () => newUnregisterBrokerResponse(REFUSED),
+);
+
+export const unregisterController = needs<UnregisterControllerRequest, UnregisterControllerResponse>(
+  AclOperation.ALTER,
+  () => newUnregisterControllerResponse(REFUSED),
 );
 
 export const updateFeatures = needs<UpdateFeaturesRequest, UpdateFeaturesResponse>(AclOperation.ALTER, () =>

@@ -31,6 +31,7 @@ import { split, type Asking, type Guard } from './guard.ts';
 
 /** From these versions on topics are named by id. */
 const COMMIT_BY_ID_VERSION = 10;
+const TXN_COMMIT_BY_ID_VERSION = 6;
 const FETCH_BY_ID_VERSION = 10;
 /** From this version on OffsetFetch can refuse a group as a whole. */
 const FETCH_REFUSED_VERSION = 2;
@@ -69,8 +70,9 @@ export const offsetCommit: Guard<OffsetCommitRequest, OffsetCommitResponse> = (a
 };
 
 export const txnOffsetCommit: Guard<TxnOffsetCommitRequest, TxnOffsetCommitResponse> = (asking, request) => {
-  const refusalOf = ({ name, partitions }: TxnOffsetCommitRequestTopic, errorCode: ErrorCode) => ({
+  const refusalOf = ({ name, topicId, partitions }: TxnOffsetCommitRequestTopic, errorCode: ErrorCode) => ({
     name,
+    topicId,
     partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
   });
   const whole = !asking.transactionalId(AclOperation.WRITE, request.transactionalId)
@@ -82,7 +84,11 @@ export const txnOffsetCommit: Guard<TxnOffsetCommitRequest, TxnOffsetCommitRespo
     const topics = request.topics.map((topic) => refusalOf(topic, whole));
     return { refused: newTxnOffsetCommitResponse({ topics }) };
   }
-  const { kept, refused } = split(request.topics, ({ name }) => asking.topic(AclOperation.READ, name));
+  const byId = asking.context.apiVersion >= TXN_COMMIT_BY_ID_VERSION;
+  const { kept, refused } = split(request.topics, (topic) => {
+    const name = nameOf(asking, topic, byId);
+    return name === undefined || asking.topic(AclOperation.READ, name);
+  });
   return {
     allowed: { ...request, topics: kept },
     finish: ({ topics }) =>

@@ -11,7 +11,13 @@ import {
   type StreamsGroupHeartbeatRequest,
   type StreamsGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
+import {
+  newStreamsGroupTopologyDescriptionUpdateResponse,
+  type StreamsGroupTopologyDescriptionUpdateRequest,
+  type StreamsGroupTopologyDescriptionUpdateResponse,
+} from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
 import { topicsOfTopology } from '../../coordinator/group/streams/streams-request-problem.ts';
+import { describedTopics } from '../../coordinator/group/streams/topology-description.ts';
 import { AclOperation } from '../../image/acl-binding.ts';
 import { describedGroupsGuard } from './described-groups-guard.ts';
 import type { Guard } from './guard.ts';
@@ -28,13 +34,29 @@ export const streamsGroupHeartbeat: Guard<StreamsGroupHeartbeatRequest, StreamsG
     : refused(ErrorCode.TOPIC_AUTHORIZATION_FAILED);
 };
 
+export const streamsGroupTopologyDescriptionUpdate: Guard<
+  StreamsGroupTopologyDescriptionUpdateRequest,
+  StreamsGroupTopologyDescriptionUpdateResponse
+> = (asking, request) =>
+  asking.group(AclOperation.READ, request.groupId)
+    ? { allowed: request }
+    : {
+        refused: newStreamsGroupTopologyDescriptionUpdateResponse({
+          errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED,
+          errorMessage: 'Group authorization failed.',
+        }),
+      };
+
 export const streamsGroupDescribe = describedGroupsGuard<
   StreamsGroupDescribeRequest,
   DescribedGroup,
   StreamsGroupDescribeResponse
 >({
   newGroup: newDescribedGroup,
-  topicsOf: ({ topology }) => topicsOfTopology({ subtopologies: topology?.subtopologies ?? [] }),
+  topicsOf: ({ topology, topologyDescription }) => [
+    ...topicsOfTopology({ subtopologies: topology?.subtopologies ?? [] }),
+    ...(topologyDescription === null ? [] : describedTopics(topologyDescription)),
+  ],
   groupRefused: null,
   topicsRefused: 'The described group uses topics that the client is not authorized to describe.',
 });

@@ -12,6 +12,14 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     documentation: 'The shortest time in ms between two assignments.',
   },
   {
+    name: 'consumer.assignor.offload.enable',
+    type: 'BOOLEAN',
+    default: 'true',
+    honoured: false,
+    dynamic: 'cluster-wide',
+    documentation: 'Ignored: Moldau has no assignor threads.',
+  },
+  {
     name: 'consumer.heartbeat.interval.ms',
     type: 'INT',
     default: '5000',
@@ -55,6 +63,14 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation: 'The shortest time in ms between two assignments.',
+  },
+  {
+    name: 'share.assignor.offload.enable',
+    type: 'BOOLEAN',
+    default: 'true',
+    honoured: false,
+    dynamic: 'cluster-wide',
+    documentation: 'Ignored: Moldau has no assignor threads.',
   },
   {
     name: 'share.auto.offset.reset',
@@ -129,6 +145,16 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     documentation: 'A member of the group that is silent for this many ms is removed.',
   },
   {
+    name: 'streams.acceptable.recovery.lag',
+    type: 'LONG',
+    default: '10000',
+    valid: '[0,...]',
+    honoured: true,
+    dynamic: 'cluster-wide',
+    documentation:
+      'Changelog lag, in records, up to which a member considers a task caught up. Sent to members.',
+  },
+  {
     name: 'streams.assignment.interval.ms',
     type: 'INT',
     default: '1000',
@@ -136,6 +162,22 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation: 'The shortest time, in ms, between two assignments of the group.',
+  },
+  {
+    name: 'streams.assignor.name',
+    type: 'STRING',
+    default: null,
+    honoured: true,
+    dynamic: 'cluster-wide',
+    documentation: 'The task assignor of the group. Only sticky is supported.',
+  },
+  {
+    name: 'streams.assignor.offload.enable',
+    type: 'BOOLEAN',
+    default: 'true',
+    honoured: false,
+    dynamic: 'cluster-wide',
+    documentation: 'Ignored: Moldau has no assignor threads.',
   },
   {
     name: 'streams.heartbeat.interval.ms',
@@ -166,6 +208,24 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     documentation: 'How many other processes follow the state of each task, to take it over.',
   },
   {
+    name: 'streams.num.warmup.replicas',
+    type: 'INT',
+    default: '2',
+    valid: '[0,...]',
+    honoured: false,
+    dynamic: 'cluster-wide',
+    documentation: 'Ignored: like Kafka 4.4, Moldau assigns no warm-up tasks.',
+  },
+  {
+    name: 'streams.rack.aware.assignment.tags',
+    type: 'LIST',
+    default: '',
+    honoured: true,
+    dynamic: 'cluster-wide',
+    documentation:
+      'Client tags that every member should set. A member that lacks one gets the status MISSING_CLIENT_TAGS. As in Kafka 4.4, the sticky assignor does not use the tags.',
+  },
+  {
     name: 'streams.session.timeout.ms',
     type: 'INT',
     default: '45000',
@@ -173,5 +233,14 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     honoured: true,
     dynamic: 'cluster-wide',
     documentation: 'A member of the group that is silent for this many ms is removed.',
+  },
+  {
+    name: 'streams.task.offset.interval.ms',
+    type: 'INT',
+    default: '60000',
+    valid: '[1,...]',
+    honoured: true,
+    dynamic: 'cluster-wide',
+    documentation: 'How often, in ms, members report their task offsets.',
   },
 ];

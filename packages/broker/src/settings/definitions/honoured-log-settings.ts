@@ -264,6 +264,16 @@ export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [
     documentation: 'How long, in ms, the files of a removed segment are kept.',
   },
   {
+    name: 'max.decompressed.message.bytes',
+    type: 'INT',
+    default: '2147483639',
+    valid: '[1,...,2147483639]',
+    honoured: true,
+    dynamic: 'cluster-wide',
+    documentation:
+      'The largest record, in bytes after decompression, that a compressed batch may contain. Produce rejects a batch with a larger one (INVALID_RECORD).',
+  },
+  {
     name: 'message.max.bytes',
     type: 'INT',
     default: '1048588',

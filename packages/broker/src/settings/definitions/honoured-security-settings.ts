@@ -95,6 +95,24 @@ export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
       'Users and passwords for PLAIN, as user_NAME="PASSWORD" of the PlainLoginModule. Without them, users that were made for SCRAM log in by PLAIN, too.',
   },
   {
+    name: 'sasl.oauthbearer.allow.unverified.audience',
+    type: 'BOOLEAN',
+    default: 'false',
+    honoured: true,
+    dynamic: 'read-only',
+    documentation:
+      'Allows OAUTHBEARER without sasl.oauthbearer.expected.audience. The broker then accepts a JWT with any audience.',
+  },
+  {
+    name: 'sasl.oauthbearer.allow.unverified.issuer',
+    type: 'BOOLEAN',
+    default: 'false',
+    honoured: true,
+    dynamic: 'read-only',
+    documentation:
+      'Allows OAUTHBEARER without sasl.oauthbearer.expected.issuer. The broker then accepts a JWT with any issuer.',
+  },
+  {
     name: 'sasl.oauthbearer.clock.skew.seconds',
     type: 'INT',
     default: '30',

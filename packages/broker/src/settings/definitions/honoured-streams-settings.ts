@@ -1,5 +1,6 @@
 // The broker settings of Kafka that this broker acts on and that are about streams groups (KIP-1071). Most are what a group falls back to, or its bounds.
 import type { SettingDefinition } from '../setting.ts';
+import { IN_MEMORY_DESCRIPTION_PLUGIN, STICKY_ASSIGNOR } from '../streams-group-config.ts';
 
 const row = (
   name: string,
@@ -21,6 +22,48 @@ const most = (name: string): string => `The most that a group may set for stream
 const least = (name: string): string => `The least that a group may set for streams.${name}.`;
 
 export const HONOURED_STREAMS_SETTINGS: readonly SettingDefinition[] = [
+  {
+    ...row(
+      'acceptable.recovery.lag',
+      10_000,
+      '[0,...]',
+      'Changelog lag, in records, up to which a member considers a task caught up. Sent to members.',
+    ),
+    type: 'LONG',
+  },
+  {
+    name: 'group.streams.assignors',
+    type: 'LIST',
+    default: STICKY_ASSIGNOR,
+    honoured: true,
+    dynamic: 'read-only',
+    documentation: 'Task assignors of streams groups. Only sticky is supported.',
+  },
+  {
+    name: 'group.streams.rack.aware.assignment.tags',
+    type: 'LIST',
+    default: '',
+    honoured: true,
+    dynamic: 'read-only',
+    documentation:
+      'Client tags that every member should set. A member that lacks one gets the status MISSING_CLIENT_TAGS. As in Kafka 4.4, the sticky assignor does not use the tags.',
+  },
+  {
+    name: 'group.streams.topology.description.plugin.class',
+    type: 'CLASS',
+    default: null,
+    honoured: true,
+    dynamic: 'read-only',
+    documentation: `Set it to ${IN_MEMORY_DESCRIPTION_PLUGIN} to collect topology descriptions (KIP-1331). Other classes are rejected.`,
+  },
+  row('max.warmup.replicas', 20, '[0,...]', most('num.warmup.replicas')),
+  row('min.task.offset.interval.ms', 15_000, '[1,...]', least('task.offset.interval.ms')),
+  row(
+    'task.offset.interval.ms',
+    60_000,
+    '[1,...]',
+    'How often, in ms, members of streams groups report their task offsets.',
+  ),
   row(
     'assignment.interval.ms',
     1000,

@@ -161,6 +161,16 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     documentation: 'The longest, in ms, that a record stays uncompacted.',
   },
   {
+    name: 'max.decompressed.message.bytes',
+    type: 'INT',
+    default: '2147483639',
+    valid: '[1,...,2147483639]',
+    honoured: true,
+    dynamic: 'cluster-wide',
+    documentation:
+      'The largest record, in bytes after decompression, that a compressed batch may contain. Produce rejects a batch with a larger one (INVALID_RECORD).',
+  },
+  {
     name: 'max.message.bytes',
     type: 'INT',
     default: '1048588',
@@ -234,6 +244,24 @@ export const TOPIC_SETTINGS: readonly SettingDefinition[] = [
     honoured: false,
     dynamic: 'cluster-wide',
     documentation: 'Kafka reserves the space of a segment at its beginning with this.',
+  },
+  {
+    name: 'remote.copy.lag.bytes',
+    type: 'LONG',
+    default: '-1',
+    valid: '[-1,...]',
+    honoured: false,
+    dynamic: 'cluster-wide',
+    documentation: 'Delays the copy to tiered storage by this many bytes.',
+  },
+  {
+    name: 'remote.copy.lag.ms',
+    type: 'LONG',
+    default: '0',
+    valid: '[-1,...]',
+    honoured: false,
+    dynamic: 'cluster-wide',
+    documentation: 'Delays the copy to tiered storage by this many ms.',
   },
   {
     name: 'remote.log.copy.disable',

@@ -37,7 +37,7 @@ export function goAway(transition: ConsumerTransition, member: ConsumerMember): 
 }
 
 /** Whoever takes the place over may commit for them in whichever epoch it has. */
-const sinceEpochZero = (owned: OwnedPartitions): OwnedPartitions =>
+export const sinceEpochZero = (owned: OwnedPartitions): OwnedPartitions =>
   new Map(
     [...owned].map(([topicId, partitions]) => [
       topicId,
@@ -54,4 +54,6 @@ export function fenceMembers(transition: ConsumerTransition, memberIds: Readonly
   for (const member of gone) transition.removeMember(member);
   for (const pattern of new Set(gone.map(patternOf))) forgetPattern(transition, pattern);
   transition.bumpEpoch(metadataHash(transition));
+  // An empty group has nothing to assign.
+  if (transition.size === 0) transition.targetDecided(0);
 }

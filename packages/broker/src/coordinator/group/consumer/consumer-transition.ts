@@ -191,10 +191,13 @@ export class ConsumerTransition {
     this.records.push(groupTombstoneOf('topics', this.groupId));
   }
 
-  /** The target is that of the group's epoch. */
-  targetDecided(): void {
+  /**
+   * The target is that of the group's epoch.
+   * @param assignedAtMs 0 lets the next assignment skip the assignment interval
+   */
+  targetDecided(assignedAtMs = this.context.nowMs): void {
     const { groupEpoch: assignmentEpoch } = this.#epochs;
-    this.#epochs = { ...this.#epochs, assignmentEpoch, assignedAtMs: this.context.nowMs };
+    this.#epochs = { ...this.#epochs, assignmentEpoch, assignedAtMs };
     this.storeTargetEpoch();
   }
 

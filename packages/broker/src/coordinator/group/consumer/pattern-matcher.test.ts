@@ -57,8 +57,8 @@ test('who subscribes to names as well is given these first, and soon after what 
     return answer.memberEpoch;
   };
   // Partitions are assigned once a second at most: the names have to wait, too.
-  await beat(world, { ...joining(''), subscribedTopicNames: ['orders'] });
-  await beat(world, { memberEpoch: -1 });
+  // Another member stays, because the first member of an empty group is assigned immediately.
+  await beat(world, { ...joining(''), memberId: 'other', subscribedTopicNames: ['unknown'] });
   let memberEpoch = note(await beat(world, { ...joining('ord.*'), subscribedTopicNames: ['payments'] }));
   for (let beats = 0; beats < 6; beats++) {
     await world.advance(500);

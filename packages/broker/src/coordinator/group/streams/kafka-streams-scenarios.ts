@@ -6,6 +6,7 @@
 //   group.streams.min.session.timeout.ms=1 group.streams.session.timeout.ms=7500 group.streams.min.heartbeat.interval.ms=1
 //   group.streams.heartbeat.interval.ms=2500 group.streams.assignment.interval.ms=0 group.streams.initial.rebalance.delay.ms=0
 //   group.streams.num.standby.replicas=1
+//   group.streams.topology.description.plugin.class=org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin
 import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/generated/offset-commit.ts';
 import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/generated/offset-fetch.ts';
 import {
@@ -16,6 +17,10 @@ import {
   streamsGroupHeartbeatRequest,
   streamsGroupHeartbeatResponse,
 } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
+import {
+  streamsGroupTopologyDescriptionUpdateRequest,
+  streamsGroupTopologyDescriptionUpdateResponse,
+} from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
 import { asksOf } from '../../story-client.ts';
 import { tellMemberStories } from '../kafka-member-stories.ts';
 import { STREAMS_SCENARIOS } from './streams-scenarios.ts';
@@ -29,6 +34,10 @@ const over = asksOf(address);
 const coordinator: AnyStreamsCoordinator = {
   streamsGroupHeartbeat: over(streamsGroupHeartbeatRequest, streamsGroupHeartbeatResponse),
   streamsGroupDescribe: over(streamsGroupDescribeRequest, streamsGroupDescribeResponse),
+  streamsGroupTopologyDescriptionUpdate: over(
+    streamsGroupTopologyDescriptionUpdateRequest,
+    streamsGroupTopologyDescriptionUpdateResponse,
+  ),
   offsetCommit: over(offsetCommitRequest, offsetCommitResponse),
   offsetFetch: over(offsetFetchRequest, offsetFetchResponse),
 };

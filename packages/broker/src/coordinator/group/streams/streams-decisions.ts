@@ -1,12 +1,14 @@
 // Requests and timers of streams groups as decisions on the state of their shard; what becomes of a group is in streams-membership.ts.
 import type { DecisionContext } from '../../coordinator-shard.ts';
 import { isRefusal, refused, type Refusal } from '../consumer/consumer-answer.ts';
+import { AWAY_EPOCH } from '../consumer/consumer-member.ts';
 import type { TimerStart } from '../consumer/member-timers.ts';
 import { answered, type GroupChange, type GroupDecision } from '../group-decision.ts';
 import { groupTombstone } from '../group-records.ts';
 import type { GroupState } from '../group-state.ts';
 import { NO_ROOM, unknownMember } from '../member-refusals.ts';
 import { configureTopology, type InternalTopic } from './configured-topology.ts';
+import { staticMember, withAbsentMember } from './static-members.ts';
 import { endpointsOf, type EndpointTasks } from './streams-endpoints.ts';
 import { newStreamsGroup, type StreamsGroup, type StreamsMember } from './streams-group.ts';
 import { STREAMS_GROUP_FORMAT } from './streams-group-records.ts';
@@ -18,11 +20,16 @@ import {
   type StreamsWorld,
 } from './streams-membership.ts';
 import type { Status } from './streams-status.ts';
+import { isDescriptionDue } from './topology-description.ts';
 
 export interface StreamsPlace {
   readonly memberId: string;
   readonly memberEpoch: number;
   readonly heartbeatIntervalMs: number;
+  readonly taskOffsetIntervalMs: number;
+  readonly acceptableRecoveryLag: number;
+  /** Whether the member should upload the topology description. */
+  readonly requestsDescription: boolean;
   readonly statuses: readonly Status[];
   /** Undefined: as before. */
   readonly assigned: StreamsMember['assigned'] | undefined;
@@ -42,8 +49,16 @@ function worldOf(
   groupId: string,
   isDelayed: boolean,
 ): StreamsWorld {
-  const { assignmentIntervalMs, standbyReplicas } = streams.of(groupId);
-  return { nowMs, topics, maxSize: streams.maxSize, assignmentIntervalMs, standbyReplicas, isDelayed };
+  const { assignmentIntervalMs, standbyReplicas, rackAwareTags } = streams.of(groupId);
+  return {
+    nowMs,
+    topics,
+    maxSize: streams.maxSize,
+    assignmentIntervalMs,
+    standbyReplicas,
+    rackAwareTags,
+    isDelayed,
+  };
 }
 
 function decided(
@@ -53,15 +68,15 @@ function decided(
   timers: readonly TimerStart[] = [],
   settled = false,
 ): Omit<GroupDecision, 'replies'> {
-  const { groupId, endpointEpoch, shutdownBy } = after;
-  const isNoted = endpointEpoch === before?.endpointEpoch && shutdownBy === before.shutdownBy;
+  const { groupId, endpointEpoch, shutdownBy, reportedOffsets, descriptionRequestedAtMs } = after;
+  const unstored = { endpointEpoch, shutdownBy, reportedOffsets, descriptionRequestedAtMs };
   const change: GroupChange = {
     kind: 'streams',
     groupId,
     timers,
     nowMs: context.monotonicMs,
     settled,
-    ...(isNoted ? {} : { unstored: { endpointEpoch, shutdownBy } }),
+    ...(before === after ? {} : { unstored }),
   };
   const records = before === after ? [] : STREAMS_GROUP_FORMAT.changes(groupId, before, after);
   return { records, changes: [change] };
@@ -88,7 +103,13 @@ export function decideStreamsHeartbeat(
     worldOf(state, context, groupId, isDelayed),
   );
   if (isRefusal(joined)) return answered(context, joined);
-  const { group, member, isTold, statuses, topology } = joined;
+  const { member, isTold, statuses, topology } = joined;
+  const requestsDescription =
+    state.settings.streams.storesDescriptions &&
+    isDescriptionDue(joined.group, member, request.apiVersion, context.monotonicMs);
+  const group = requestsDescription
+    ? { ...joined.group, descriptionRequestedAtMs: context.monotonicMs }
+    : joined.group;
   if (!state.hasRoomFor(state.streams.growthTo(group))) return answered(context, NO_ROOM);
   const { memberId, memberEpoch, assigned } = member;
   const timers: TimerStart[] = [{ memberId, kind: 'session', timeoutMs: config.sessionTimeoutMs }];
@@ -104,6 +125,9 @@ export function decideStreamsHeartbeat(
     memberId,
     memberEpoch,
     heartbeatIntervalMs: config.heartbeatIntervalMs,
+    taskOffsetIntervalMs: config.taskOffsetIntervalMs,
+    acceptableRecoveryLag: config.acceptableRecoveryLag,
+    requestsDescription,
     statuses,
     assigned: isTold ? assigned : undefined,
     endpointEpoch,
@@ -131,17 +155,23 @@ export function decideStreamsLeave(
   state: GroupState,
   context: DecisionContext,
   groupId: string,
-  { memberId, shutsDown }: Pick<StreamsHeartbeat, 'memberId' | 'shutsDown'>,
+  request: Pick<StreamsHeartbeat, 'memberId' | 'memberEpoch' | 'instanceId' | 'shutsDown'>,
 ): GroupDecision {
+  const { memberId, memberEpoch, instanceId, shutsDown } = request;
   const before = state.streams.get(groupId);
   if (before === undefined) {
     const isOther = state.group(groupId) !== undefined || state.isOfNewKind(groupId);
     const problem = isOther ? 'is not a streams group' : 'not found';
     return answered(context, refused('GROUP_ID_NOT_FOUND', `Group ${groupId} ${problem}.`));
   }
-  if (!before.members.has(memberId)) return answered(context, unknownMember(groupId, memberId));
+  const member =
+    instanceId === undefined
+      ? (before.members.get(memberId) ?? unknownMember(groupId, memberId))
+      : staticMember(before, memberId, instanceId);
+  if (isRefusal(member)) return answered(context, member);
   const shutdownBy = before.shutdownBy ?? (shutsDown ? memberId : undefined);
-  const after = without({ ...before, shutdownBy }, [memberId]);
+  const group = { ...before, shutdownBy };
+  const after = memberEpoch === AWAY_EPOCH ? withAbsentMember(group, member) : without(group, [memberId]);
   return { ...decided(context, before, after), replies: [{ to: context.reply, answer: undefined }] };
 }
 
@@ -159,7 +189,9 @@ export function expireStreamsTimers(
   }
   const gone = ended.flatMap(({ memberId, kind }) => {
     const member = before.members.get(memberId);
-    return member !== undefined && (kind === 'session' || member.state === 'UNREVOKED') ? [memberId] : [];
+    // An absent static member has released the tasks that it was revoking.
+    const isRevoking = member?.state === 'UNREVOKED' && member.memberEpoch !== AWAY_EPOCH;
+    return member !== undefined && (kind === 'session' || isRevoking) ? [memberId] : [];
   });
   let after = gone.length === 0 ? before : without(before, [...new Set(gone)]);
   const { topology, members } = after;

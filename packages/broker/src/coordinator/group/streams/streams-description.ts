@@ -11,25 +11,31 @@ import {
   type TopicInfo,
   type Topology as DescribedTopology,
 } from '@moldau/protocol/generated/streams-group-describe.ts';
+import { STICKY_ASSIGNOR } from '../../../settings/streams-group-config.ts';
 import { isRefusal } from '../consumer/consumer-answer.ts';
-import type { TargetPartitions } from '../consumer/member-partitions.ts';
 import type { TopicCatalog } from '../commit-partitions.ts';
 import { describeEach } from '../describe-each.ts';
 import type { GroupShards } from '../group-shards.ts';
 import type { GroupState } from '../group-state.ts';
 import { configureTopology } from './configured-topology.ts';
 import { streamsStateOf, type StreamsGroup, type StreamsMember, type Topology } from './streams-group.ts';
-import { listTasks } from './tasks.ts';
+import { listTasks, type TaskOffset } from './tasks.ts';
+import { describedTopologyFields } from './topology-description.ts';
 
 export async function handleStreamsGroupDescribe(
   shards: GroupShards,
   message: StreamsGroupDescribeRequest,
 ): Promise<StreamsGroupDescribeResponse> {
-  const groups = await describeEach(shards, message.groupIds, describe, newDescribedGroup);
+  const groups = await describeEach(
+    shards,
+    message.groupIds,
+    (state, groupId) => describe(state, groupId, message.includeTopologyDescription),
+    newDescribedGroup,
+  );
   return newStreamsGroupDescribeResponse({ groups });
 }
 
-function describe(state: GroupState, groupId: string): DescribedGroup {
+function describe(state: GroupState, groupId: string, withDescription: boolean): DescribedGroup {
   const group = state.streams.get(groupId);
   if (group === undefined) {
     const isOther = state.group(groupId) !== undefined || state.isOfNewKind(groupId);
@@ -39,14 +45,16 @@ function describe(state: GroupState, groupId: string): DescribedGroup {
       errorMessage: `Group ${groupId} ${isOther ? 'is not a streams group' : 'not found'}.`,
     });
   }
-  const { groupEpoch, assignmentEpoch, topology, members, targets } = group;
+  const { groupEpoch, assignmentEpoch, topology, members } = group;
   return newDescribedGroup({
     groupId,
     groupState: streamsStateOf(group),
     groupEpoch,
     assignmentEpoch,
     topology: topology === undefined ? null : describeTopology(topology, group, state.topics),
-    members: [...members.values()].map((member) => describeMember(member, targets.get(member.memberId))),
+    members: [...members.values()].map((member) => describeMember(member, group)),
+    assignorName: STICKY_ASSIGNOR,
+    ...(withDescription ? describedTopologyFields(group) : {}),
   });
 }
 
@@ -81,10 +89,20 @@ function describeTopology(
   };
 }
 
-const describeMember = (member: StreamsMember, target: TargetPartitions = new Map()): Member =>
+const sortedOffsets = (offsets: readonly TaskOffset[] = []): TaskOffset[] =>
+  offsets.toSorted((left, right) =>
+    left.subtopologyId === right.subtopologyId
+      ? left.partition - right.partition
+      : left.subtopologyId < right.subtopologyId
+        ? -1
+        : 1,
+  );
+
+const describeMember = (member: StreamsMember, { targets, reportedOffsets }: StreamsGroup): Member =>
   newMember({
     memberId: member.memberId,
     memberEpoch: member.memberEpoch,
+    instanceId: member.instanceId,
     rackId: member.rackId,
     clientId: member.clientId,
     clientHost: member.clientHost,
@@ -92,6 +110,8 @@ const describeMember = (member: StreamsMember, target: TargetPartitions = new Ma
     processId: member.processId,
     userEndpoint: member.userEndpoint === null ? null : { ...member.userEndpoint },
     clientTags: member.clientTags.map((tag) => ({ ...tag })),
+    taskOffsets: sortedOffsets(reportedOffsets.get(member.memberId)?.taskOffsets),
+    taskEndOffsets: sortedOffsets(reportedOffsets.get(member.memberId)?.taskEndOffsets),
     assignment: listTasks(member.assigned),
-    targetAssignment: listTasks(target),
+    targetAssignment: listTasks(targets.get(member.memberId) ?? new Map()),
   });

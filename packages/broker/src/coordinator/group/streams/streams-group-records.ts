@@ -54,6 +54,7 @@ const stateOf = (value: number): ReconcileState =>
   (['UNREVOKED', 'UNRELEASED'] as const).find((name) => STATES[name] === value) ?? 'STABLE';
 
 const STANDBY_REPLICAS = 'num.standby.replicas';
+const RACK_AWARE_TAGS = 'rack.aware.assignment.tags';
 
 const identity = part(
   streamsGroupMemberMetadataType,
@@ -62,7 +63,7 @@ const identity = part(
   {
     write: ({ userEndpoint, clientTags, ...member }: StreamsMember) =>
       newStreamsGroupMemberMetadataValue({
-        instanceId: null,
+        instanceId: member.instanceId,
         rackId: member.rackId,
         clientId: member.clientId,
         clientHost: member.clientHost,
@@ -73,6 +74,7 @@ const identity = part(
         clientTags: clientTags.map(({ key, value }) => ({ key, value })),
       }),
     read: (value) => ({
+      instanceId: value.instanceId,
       rackId: value.rackId,
       clientId: value.clientId,
       clientHost: value.clientHost,
@@ -173,18 +175,27 @@ function readOwned(lists: OwnedLists, memberEpoch: number): OwnedPartitions {
 }
 
 const epoch = part(streamsGroupMetadataType, streamsGroupMetadataKey, streamsGroupMetadataValue, {
-  write: ({ groupEpoch, metadataHash, validatedTopologyEpoch, standbyReplicas }: StreamsGroup) =>
+  write: ({
+    groupEpoch,
+    metadataHash,
+    validatedTopologyEpoch,
+    standbyReplicas,
+    rackAwareTags,
+  }: StreamsGroup) =>
     newStreamsGroupMetadataValue({
       epoch: groupEpoch,
       metadataHash,
       validatedTopologyEpoch,
-      lastAssignmentConfigs:
-        standbyReplicas === undefined ? [] : [{ key: STANDBY_REPLICAS, value: String(standbyReplicas) }],
+      lastAssignmentConfigs: [
+        ...(standbyReplicas === undefined ? [] : [{ key: STANDBY_REPLICAS, value: String(standbyReplicas) }]),
+        ...(rackAwareTags === '' ? [] : [{ key: RACK_AWARE_TAGS, value: rackAwareTags }]),
+      ],
     }),
   read({ epoch: groupEpoch, metadataHash, validatedTopologyEpoch, lastAssignmentConfigs }) {
     const replicas = lastAssignmentConfigs?.find(({ key }) => key === STANDBY_REPLICAS)?.value;
     const standbyReplicas = replicas === undefined ? undefined : Number(replicas);
-    return { groupEpoch, metadataHash, validatedTopologyEpoch, standbyReplicas };
+    const rackAwareTags = lastAssignmentConfigs?.find(({ key }) => key === RACK_AWARE_TAGS)?.value ?? '';
+    return { groupEpoch, metadataHash, validatedTopologyEpoch, standbyReplicas, rackAwareTags };
   },
 });
 

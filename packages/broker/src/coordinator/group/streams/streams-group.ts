@@ -13,9 +13,11 @@
 //
 // Must stay true: a task is active in one process at most, and no process has it in two roles.
 import type { StreamsGroupTopologyValue } from '@moldau/protocol/generated/records/streams-group-topology.ts';
+import type { TopologyDescription } from '@moldau/protocol/generated/streams-group-describe.ts';
 import { isReconciledTo, type MemberProgress } from '../consumer/consumer-member.ts';
 import { NO_PARTITIONS } from '../consumer/member-partitions.ts';
 import { NEW_MEMBER_GROUP, type MemberGroup } from '../member-group.ts';
+import type { TaskOffset } from './tasks.ts';
 
 /** What the program reads, keeps and passes on between its parts; never changed in place. */
 export type Topology = Pick<StreamsGroupTopologyValue, 'epoch' | 'subtopologies'>;
@@ -28,6 +30,8 @@ export interface Endpoint {
 
 export interface StreamsMember extends MemberProgress {
   readonly memberId: string;
+  /** `group.instance.id` of a static member. */
+  readonly instanceId: string | null;
   readonly rackId: string | null;
   readonly clientId: string;
   readonly clientHost: string;
@@ -40,12 +44,33 @@ export interface StreamsMember extends MemberProgress {
   readonly clientTags: readonly { readonly key: string; readonly value: string }[];
 }
 
+/** The local state that a member last reported. */
+export interface ReportedOffsets {
+  readonly taskOffsets: readonly TaskOffset[];
+  readonly taskEndOffsets: readonly TaskOffset[];
+}
+
+/** A topology description that a member uploaded (KIP-1331). */
+export interface StoredDescription {
+  readonly value: TopologyDescription;
+  /** Estimated size in memory. */
+  readonly bytes: number;
+}
+
 export interface StreamsGroup extends MemberGroup<StreamsMember> {
   readonly topology: Topology | undefined;
   /** Of the topology whose topics were as it wants them; -1 if they are not. */
   readonly validatedTopologyEpoch: number;
   /** What the target was decided with: another number is a reason for another target. */
   readonly standbyReplicas: number | undefined;
+  /** `streams.rack.aware.assignment.tags` as of the group epoch, joined by commas. */
+  readonly rackAwareTags: string;
+  /** Not persisted. By member id. */
+  readonly reportedOffsets: ReadonlyMap<string, ReportedOffsets>;
+  /** Not persisted. After a failover, the coordinator requests it again. */
+  readonly description: StoredDescription | undefined;
+  /** Not persisted. When the coordinator last requested the description, in monotonic ms. */
+  readonly descriptionRequestedAtMs: number;
   /** In no record: grows whenever a member that has an endpoint is given other tasks. */
   readonly endpointEpoch: number;
   /** In no record: the member that wants the whole program to end. */
@@ -58,12 +83,17 @@ export const newStreamsGroup = (groupId: string): StreamsGroup => ({
   topology: undefined,
   validatedTopologyEpoch: 0,
   standbyReplicas: undefined,
+  rackAwareTags: '',
+  reportedOffsets: new Map(),
+  description: undefined,
+  descriptionRequestedAtMs: -Infinity,
   endpointEpoch: 0,
   shutdownBy: undefined,
 });
 
 export const newStreamsMember = (memberId: string): StreamsMember => ({
   memberId,
+  instanceId: null,
   rackId: null,
   clientId: '',
   clientHost: '',

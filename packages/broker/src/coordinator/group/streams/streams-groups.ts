@@ -5,12 +5,14 @@ import { partitionBytes } from '../consumer/consumer-memory.ts';
 import type { TimerStart } from '../consumer/member-timers.ts';
 import { MemberGroups } from '../member-groups.ts';
 import { textBytes } from '../member-memory.ts';
-import type { StreamsGroup, StreamsMember, Topology } from './streams-group.ts';
+import type { ReportedOffsets, StreamsGroup, StreamsMember, Topology } from './streams-group.ts';
 import { STREAMS_GROUP_FORMAT, topologyPart } from './streams-group-records.ts';
 
 /** `group.streams.*` */
 export interface StreamsGroupSettings {
   readonly maxSize: number;
+  /** Whether `group.streams.topology.description.plugin.class` is set. */
+  readonly storesDescriptions: boolean;
   /** Those of one group, as they are now. */
   of(groupId: string): StreamsGroupConfig;
 }
@@ -21,10 +23,14 @@ const DEFAULTS_OF_GROUP: StreamsGroupConfig = {
   assignmentIntervalMs: 1_000,
   initialRebalanceDelayMs: 3_000,
   standbyReplicas: 0,
+  rackAwareTags: [],
+  taskOffsetIntervalMs: 60_000,
+  acceptableRecoveryLag: 10_000,
 };
 
 export const DEFAULT_STREAMS_SETTINGS: StreamsGroupSettings = {
   maxSize: 2_147_483_647,
+  storesDescriptions: false,
   of: () => DEFAULTS_OF_GROUP,
 };
 
@@ -34,7 +40,8 @@ export type StreamsGroups = MemberGroups<StreamsMember, StreamsGroup>;
 
 export const newStreamsGroups = (undo: UndoLog): StreamsGroups =>
   new MemberGroups(undo, STREAMS_GROUP_FORMAT, (group) => {
-    let bytes = group.members.size * MEMBER_BYTES + topologyBytes(group);
+    let bytes = group.members.size * MEMBER_BYTES + topologyBytes(group) + (group.description?.bytes ?? 0);
+    for (const reported of group.reportedOffsets.values()) bytes += reportedBytes(reported);
     for (const member of group.members.values()) {
       bytes += textBytes(member) + (member.userEndpoint?.host.length ?? 0);
       for (const tasks of [member.assigned, member.revoking, group.targets.get(member.memberId)])
@@ -47,7 +54,18 @@ export const newStreamsGroups = (undo: UndoLog): StreamsGroups =>
 const EXPANSION = 4;
 /** An object with its lists, which may be three bytes in a record. */
 const OBJECT_BYTES = 200;
-const SIZES = new WeakMap<Topology, number>();
+const SIZES = new WeakMap<Topology | ReportedOffsets, number>();
+
+function reportedBytes(reported: ReportedOffsets): number {
+  let bytes = SIZES.get(reported);
+  if (bytes === undefined) {
+    bytes = 0;
+    for (const { subtopologyId } of [...reported.taskOffsets, ...reported.taskEndOffsets])
+      bytes += OBJECT_BYTES + 2 * subtopologyId.length;
+    SIZES.set(reported, bytes);
+  }
+  return bytes;
+}
 
 function topologyBytes(group: StreamsGroup): number {
   const { topology } = group;

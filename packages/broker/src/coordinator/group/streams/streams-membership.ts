@@ -3,10 +3,9 @@
 //   who is it        a member in its epoch, or a new one
 //   what is new      of the member, the topology, the topics, the settings    -> a new group epoch
 //   the target       is older than the group epoch                            -> all tasks are assigned anew (task-assignor.ts)
-//   the member       is not where the target wants it                         -> its next step (consumer/reconcile.ts)
+//   the member       is not where the target wants it                         -> its next step (task-reconciliation.ts)
 import { isDeepStrictEqual } from 'node:util';
 import { isRefusal, refused, type Refusal } from '../consumer/consumer-answer.ts';
-import { isReconciledTo } from '../consumer/consumer-member.ts';
 import {
   eachPartition,
   hasPartition,
@@ -14,7 +13,6 @@ import {
   sameOwned,
   type TargetPartitions,
 } from '../consumer/member-partitions.ts';
-import { reconcile } from '../consumer/reconcile.ts';
 import type { TopicCatalog } from '../commit-partitions.ts';
 import { withoutMembers } from '../member-group.ts';
 import { fencedEpoch, unknownMember } from '../member-refusals.ts';
@@ -26,15 +24,18 @@ import {
   type StreamsMember,
   type Topology,
 } from './streams-group.ts';
+import { staticMember, withRejoinedInstance } from './static-members.ts';
 import { status, type Status } from './streams-status.ts';
 import { assignTasks } from './task-assignor.ts';
-import { readTaskKey, taskKey } from './tasks.ts';
+import { reconcileTasks } from './task-reconciliation.ts';
+import { readTaskKey, type TaskOffset } from './tasks.ts';
 
 /** A request that is not about leaving. Undefined: nothing new. */
 export interface StreamsHeartbeat {
   readonly memberId: string;
   /** 0: it joins. */
   readonly memberEpoch: number;
+  readonly instanceId: string | undefined;
   /** What the member knows of the others' endpoints. */
   readonly endpointEpoch: number;
   readonly rackId: string | undefined;
@@ -47,6 +48,10 @@ export interface StreamsHeartbeat {
   readonly clientTags: StreamsMember['clientTags'] | undefined;
   /** The tasks that the member says it has. */
   readonly reported: TargetPartitions | undefined;
+  readonly taskOffsets: readonly TaskOffset[] | undefined;
+  readonly taskEndOffsets: readonly TaskOffset[] | undefined;
+  /** Version of StreamsGroupHeartbeat. */
+  readonly apiVersion: number;
   /** The whole program is to end. */
   readonly shutsDown: boolean;
 }
@@ -59,6 +64,8 @@ export interface StreamsWorld {
   readonly maxSize: number;
   readonly assignmentIntervalMs: number;
   readonly standbyReplicas: number;
+  /** Client tags that every member should set. */
+  readonly rackAwareTags: readonly string[];
   /** More members may come soon: the first target waits for them. */
   readonly isDelayed: boolean;
 }
@@ -72,11 +79,21 @@ export interface Joined {
   readonly topology: ConfiguredTopology;
 }
 
+/** Older clients do not know the status MISSING_CLIENT_TAGS. */
+const MISSING_TAGS_VERSION = 1;
+
 export function heartbeat(
-  group: StreamsGroup,
+  stored: StreamsGroup,
   request: StreamsHeartbeat,
   world: StreamsWorld,
 ): Joined | Refusal {
+  const { memberId, memberEpoch, instanceId } = request;
+  const admitted =
+    memberEpoch === 0 && instanceId !== undefined
+      ? withRejoinedInstance(stored, memberId, instanceId)
+      : stored;
+  if (isRefusal(admitted)) return admitted;
+  const group = withReportedOffsets(admitted, request);
   const before = memberOf(group, request, world);
   if (isRefusal(before)) return before;
   const topology = topologyOf(group, request);
@@ -91,13 +108,14 @@ export function heartbeat(
   const current = withEpoch(
     group.topology === topology ? group : { ...group, topology },
     updated,
+    instanceId === undefined ? updated !== group.members.get(memberId) : affectsAssignment(before, updated),
     configured,
     world,
   );
   const assigned = withTarget(current, configured, world, statuses);
-  const member = nextStep(group, assigned, updated, request.reported, world.isDelayed);
+  const member = reconcileTasks(group, assigned, updated, request.reported, world.isDelayed);
   if (configured.problem !== undefined) statuses.push(configured.problem);
-  const isTold = request.memberEpoch === 0 || !sameOwned(before.assigned, member.assigned);
+  const hasNewTasks = !sameOwned(before.assigned, member.assigned);
   const shutdownBy = group.shutdownBy ?? (request.shutsDown ? member.memberId : undefined);
   if (shutdownBy !== undefined)
     statuses.push(
@@ -106,7 +124,10 @@ export function heartbeat(
         `Streams group member ${shutdownBy} encountered a fatal error and requested a shutdown for the entire application.`,
       ),
     );
-  const isMoved = isTold && member.userEndpoint !== null;
+  if (request.apiVersion >= MISSING_TAGS_VERSION) statuses.push(...missingTags(member, world));
+  const isMoved =
+    (hasNewTasks && member.userEndpoint !== null) ||
+    !isDeepStrictEqual(before.userEndpoint, member.userEndpoint);
   return {
     group:
       assigned === group && member === before && !isMoved && shutdownBy === group.shutdownBy
@@ -118,10 +139,39 @@ export function heartbeat(
             shutdownBy,
           },
     member,
-    isTold,
+    isTold: memberEpoch === 0 || hasNewTasks,
     statuses,
     topology: configured,
   };
+}
+
+function withReportedOffsets(group: StreamsGroup, request: StreamsHeartbeat): StreamsGroup {
+  const { memberId, taskOffsets, taskEndOffsets } = request;
+  if (taskOffsets === undefined && taskEndOffsets === undefined) return group;
+  const previous = group.reportedOffsets.get(memberId);
+  const reportedOffsets = new Map(group.reportedOffsets).set(memberId, {
+    taskOffsets: taskOffsets ?? previous?.taskOffsets ?? [],
+    taskEndOffsets: taskEndOffsets ?? previous?.taskEndOffsets ?? [],
+  });
+  return { ...group, reportedOffsets };
+}
+
+/** A static member that returns with another host, client id or endpoint must not cause a rebalance. */
+const affectsAssignment = (before: StreamsMember, after: StreamsMember): boolean =>
+  before.topologyEpoch !== after.topologyEpoch ||
+  before.rackId !== after.rackId ||
+  before.processId !== after.processId ||
+  !isDeepStrictEqual(before.clientTags, after.clientTags);
+
+function missingTags({ clientTags }: StreamsMember, { rackAwareTags }: StreamsWorld): Status[] {
+  const missing = rackAwareTags.filter((tag) => !clientTags.some(({ key }) => key === tag));
+  if (missing.length === 0) return [];
+  return [
+    status(
+      'MISSING_CLIENT_TAGS',
+      `Missing required client tags for rack-aware standby assignment: [${missing.join(', ')}]. Configure them via 'client.tag.<tagKey>' in your Streams config.`,
+    ),
+  ];
 }
 
 const staleness = ({ topologyEpoch }: StreamsMember, { epoch }: Topology): Status[] =>
@@ -135,19 +185,21 @@ const staleness = ({ topologyEpoch }: StreamsMember, { epoch }: Topology): Statu
       ];
 
 function memberOf(
-  { groupId, members }: StreamsGroup,
-  { memberId, memberEpoch: claimed, reported }: StreamsHeartbeat,
+  group: StreamsGroup,
+  { memberId, instanceId, memberEpoch: claimed, reported }: StreamsHeartbeat,
   { maxSize }: StreamsWorld,
 ): StreamsMember | Refusal {
-  const known = members.get(memberId);
+  const { groupId, members } = group;
   if (claimed === 0)
-    return members.size < maxSize
-      ? (known ?? newStreamsMember(memberId))
+    return members.size < maxSize || members.has(memberId)
+      ? (members.get(memberId) ?? newStreamsMember(memberId))
       : refused(
           'GROUP_MAX_SIZE_REACHED',
           `The streams group has reached its maximum capacity of ${maxSize} members.`,
         );
+  const known = instanceId === undefined ? members.get(memberId) : staticMember(group, memberId, instanceId);
   if (known === undefined) return unknownMember(groupId, memberId);
+  if (isRefusal(known)) return known;
   const { memberEpoch, previousMemberEpoch, assigned } = known;
   // The answer with the new epoch got lost.
   const isBehind = claimed === previousMemberEpoch && claimed < memberEpoch;
@@ -198,13 +250,14 @@ function invalidTask(
 function updatedMember(before: StreamsMember, request: StreamsHeartbeat): StreamsMember {
   const updated: StreamsMember = {
     ...before,
+    instanceId: request.instanceId ?? before.instanceId,
     rackId: request.rackId ?? before.rackId,
     clientId: request.clientId,
     clientHost: request.clientHost,
     rebalanceTimeoutMs: request.rebalanceTimeoutMs ?? before.rebalanceTimeoutMs,
     topologyEpoch: request.topology?.epoch ?? before.topologyEpoch,
     processId: request.processId ?? before.processId,
-    userEndpoint: request.userEndpoint ?? before.userEndpoint,
+    userEndpoint: request.userEndpoint ?? (request.memberEpoch === 0 ? null : before.userEndpoint),
     clientTags: request.clientTags ?? before.clientTags,
   };
   return isDeepStrictEqual(before, updated) ? before : updated;
@@ -214,13 +267,16 @@ function updatedMember(before: StreamsMember, request: StreamsHeartbeat): Stream
 function withEpoch(
   group: StreamsGroup,
   member: StreamsMember,
+  isMemberChanged: boolean,
   { problem, metadataHash }: ConfiguredTopology,
-  { standbyReplicas }: StreamsWorld,
+  { standbyReplicas, rackAwareTags: tags }: StreamsWorld,
 ): StreamsGroup {
+  const rackAwareTags = tags.join(',');
   const { topology, groupEpoch } = group;
   const validatedTopologyEpoch = problem === undefined ? (topology?.epoch ?? -1) : -1;
   const isNews =
-    group.members.get(member.memberId) !== member ||
+    isMemberChanged ||
+    rackAwareTags !== group.rackAwareTags ||
     metadataHash !== group.metadataHash ||
     validatedTopologyEpoch !== group.validatedTopologyEpoch ||
     standbyReplicas !== group.standbyReplicas;
@@ -232,6 +288,7 @@ function withEpoch(
     metadataHash,
     validatedTopologyEpoch,
     standbyReplicas,
+    rackAwareTags,
   };
 }
 
@@ -255,6 +312,7 @@ export function withTarget(
     memberId,
     processId,
     current: group.targets.get(memberId) ?? NO_PARTITIONS,
+    taskOffsets: group.reportedOffsets.get(memberId)?.taskOffsets ?? [],
   }));
   const targets =
     subtopologies === undefined || problem !== undefined
@@ -263,52 +321,10 @@ export function withTarget(
   return { ...group, targets, assignmentEpoch: groupEpoch, assignedAtMs: nowMs };
 }
 
-/** @param before the group as it is stored: tasks that it says somebody has are waited for */
-function nextStep(
-  before: StreamsGroup,
-  { assignmentEpoch, targets }: StreamsGroup,
-  member: StreamsMember,
-  reported: TargetPartitions | undefined,
-  isDelayed: boolean,
-): StreamsMember {
-  if (isReconciledTo(member, assignmentEpoch)) return member;
-  const { processId, memberEpoch } = member;
-  return reconcile(member, {
-    assignmentEpoch,
-    target: isDelayed ? NO_PARTITIONS : (targets.get(member.memberId) ?? NO_PARTITIONS),
-    subscribes: () => true,
-    subscriptionChanged: false,
-    isTaken: takenTasks(before, processId),
-    reported,
-    ...(member.state === 'UNREVOKED' ? { revokingEpoch: memberEpoch + 1 } : {}),
-  });
-}
-
-/** Of tasks of which role somebody has what the process may not have yet: an active one anywhere, and any role of the task in the process itself. */
-function takenTasks(
-  { members }: StreamsGroup,
-  processId: string,
-): (key: string, partition: number) => boolean {
-  const taken = new Map<string, Set<number>>();
-  const take = (key: string, partitions: Iterable<number>): void => {
-    const all = taken.get(key) ?? new Set();
-    for (const partition of partitions) all.add(partition);
-    taken.set(key, all);
-  };
-  for (const member of members.values())
-    for (const owned of [member.assigned, member.revoking])
-      for (const [key, partitions] of owned) {
-        const { role, subtopologyId } = readTaskKey(key);
-        if (member.processId === processId)
-          for (const any of ['active', 'standby', 'warmup'] as const)
-            take(taskKey(any, subtopologyId), partitions.keys());
-        else if (role === 'active') take(key, partitions.keys());
-      }
-  return (key, partition) => hasPartition(taken, key, partition);
-}
-
 /** Members are gone; with the last of them the wish that the program ends. */
 export function without(group: StreamsGroup, memberIds: readonly string[]): StreamsGroup {
-  const left = withoutMembers(group, memberIds);
+  const reportedOffsets = new Map(group.reportedOffsets);
+  for (const memberId of memberIds) reportedOffsets.delete(memberId);
+  const left = withoutMembers({ ...group, reportedOffsets }, memberIds);
   return left.members.size === 0 ? { ...left, shutdownBy: undefined } : left;
 }

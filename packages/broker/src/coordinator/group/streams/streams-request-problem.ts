@@ -5,6 +5,7 @@ import { INTERNAL_TOPICS } from '../../../settings/internal-topics.ts';
 import { refused, type Refusal } from '../consumer/consumer-answer.ts';
 import { AWAY_EPOCH } from '../consumer/consumer-member.ts';
 import type { Topology } from './streams-group.ts';
+import type { TaskOffset } from './tasks.ts';
 
 /** Of one program. Kafka has no such limit but that of a record, which 50,000 still fit in: looking at so many keeps others waiting. */
 const MAX_TOPICS = 10_000;
@@ -19,9 +20,12 @@ export function problemOfStreamsHeartbeat(message: StreamsGroupHeartbeatRequest)
   if (problem !== undefined) return problem;
   if (isBlank(message.memberId)) return invalid("MemberId can't be empty.");
   if (isBlank(message.groupId)) return invalid("GroupId can't be empty.");
+  if (isBlank(message.instanceId)) return invalid("InstanceId can't be empty.");
   if (isBlank(message.rackId)) return invalid("RackId can't be empty.");
+  const duplicate = duplicateTask(message.taskOffsets) ?? duplicateTask(message.taskEndOffsets);
+  if (duplicate !== undefined) return duplicate;
   if (memberEpoch === 0) return problemOfJoin(message);
-  if (memberEpoch === AWAY_EPOCH) return invalid("InstanceId can't be null.");
+  if (memberEpoch === AWAY_EPOCH && message.instanceId === null) return invalid("InstanceId can't be null.");
   if (memberEpoch < AWAY_EPOCH)
     return invalid(`MemberEpoch is ${memberEpoch}, but must be greater than or equal to -2.`);
   const given = [activeTasks, standbyTasks, warmupTasks].filter(isSet).length;
@@ -29,15 +33,24 @@ export function problemOfStreamsHeartbeat(message: StreamsGroupHeartbeatRequest)
   return topology === null ? undefined : invalid('Topology can only be provided when (re-)joining.');
 }
 
-/** What Kafka 4.3 has in the message, and not in the broker. */
+/** Kafka 4.4 defines source topic patterns in the request but rejects them. */
 function unsupported(message: StreamsGroupHeartbeatRequest): Refusal | undefined {
-  if (isSet(message.instanceId)) return invalid('Static membership is not yet supported.');
-  if (isSet(message.taskOffsets)) return invalid('TaskOffsets are not supported yet.');
-  if (isSet(message.taskEndOffsets)) return invalid('TaskEndOffsets are not supported yet.');
-  if ((message.warmupTasks ?? []).length > 0) return invalid('WarmupTasks are not supported yet.');
   return message.topology?.subtopologies.some(({ sourceTopicRegex }) => sourceTopicRegex.length > 0) === true
     ? invalid('Regular expressions for source topics are not supported yet.')
     : undefined;
+}
+
+function duplicateTask(offsets: readonly TaskOffset[] | null): Refusal | undefined {
+  const seen = new Set<string>();
+  for (const { subtopologyId, partition } of offsets ?? []) {
+    const task = `${partition} ${subtopologyId}`;
+    if (seen.has(task))
+      return invalid(
+        `Task offsets contain a duplicate entry for subtopology ${subtopologyId} and partition ${partition}.`,
+      );
+    seen.add(task);
+  }
+  return undefined;
 }
 
 function problemOfJoin(message: StreamsGroupHeartbeatRequest): Refusal | undefined {

@@ -7,7 +7,7 @@ import {
 } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
 import { unanswered } from '../../unanswered.ts';
 import { isRefusal, refused, type Refusal } from '../consumer/consumer-answer.ts';
-import { LEAVE_EPOCH } from '../consumer/consumer-member.ts';
+import { AWAY_EPOCH, LEAVE_EPOCH } from '../consumer/consumer-member.ts';
 import type { GroupShards } from '../group-shards.ts';
 import type { ClientContext } from '../membership-requests.ts';
 import type { InternalTopic } from './configured-topology.ts';
@@ -27,13 +27,14 @@ export async function handleStreamsGroupHeartbeat(
   message: StreamsGroupHeartbeatRequest,
   client: ClientContext,
 ): Promise<StreamsHeartbeatAnswer> {
-  const { groupId, memberId, memberEpoch, shutdownApplication: shutsDown } = message;
+  const { groupId, memberId, memberEpoch } = message;
   const problem = problemOfStreamsHeartbeat(message);
   if (problem !== undefined) return failed(problem);
+  const request = requestOf(message, client);
   try {
-    if (memberEpoch === LEAVE_EPOCH) {
+    if (memberEpoch === LEAVE_EPOCH || memberEpoch === AWAY_EPOCH) {
       const refusal = await shards.decide<Refusal | undefined>(groupId, (state, context) =>
-        decideStreamsLeave(state, context, groupId, { memberId, shutsDown }),
+        decideStreamsLeave(state, context, groupId, request),
       );
       if (refusal !== undefined) return failed(refusal);
       return {
@@ -41,7 +42,6 @@ export async function handleStreamsGroupHeartbeat(
         missing: [],
       };
     }
-    const request = requestOf(message, client);
     const place = await shards.decide<StreamsPlace | Refusal>(groupId, (state, context) =>
       decideStreamsHeartbeat(state, context, groupId, request),
     );
@@ -57,6 +57,7 @@ function requestOf(message: StreamsGroupHeartbeatRequest, client: ClientContext)
   return {
     memberId: message.memberId,
     memberEpoch: message.memberEpoch,
+    instanceId: message.instanceId ?? undefined,
     endpointEpoch: message.endpointInformationEpoch,
     rackId: message.rackId ?? undefined,
     clientId: client.clientId,
@@ -69,6 +70,9 @@ function requestOf(message: StreamsGroupHeartbeatRequest, client: ClientContext)
       ?.map(({ key, value }) => ({ key, value }))
       .toSorted((left, right) => (left.key < right.key ? -1 : 1)),
     reported: saysTasks ? readTasks({ activeTasks, standbyTasks, warmupTasks }) : undefined,
+    taskOffsets: message.taskOffsets ?? undefined,
+    taskEndOffsets: message.taskEndOffsets ?? undefined,
+    apiVersion: client.apiVersion,
     shutsDown: message.shutdownApplication,
   };
 }
@@ -86,6 +90,9 @@ const responseOf = (place: StreamsPlace): StreamsGroupHeartbeatResponse =>
     memberId: place.memberId,
     memberEpoch: place.memberEpoch,
     heartbeatIntervalMs: place.heartbeatIntervalMs,
+    taskOffsetIntervalMs: place.taskOffsetIntervalMs,
+    acceptableRecoveryLag: place.acceptableRecoveryLag,
+    topologyDescriptionRequired: place.requestsDescription,
     status: place.statuses.map((one) => ({ ...one })),
     ...(place.assigned === undefined ? {} : listTasks(place.assigned)),
     endpointInformationEpoch: place.endpointEpoch,

@@ -10,7 +10,7 @@ await testStories(
   Object.keys(STREAMS_SCENARIOS),
   async (name) => {
     const world = await CoordinatorWorld.start({
-      streams: { ...DEFAULT_STREAMS_SETTINGS, of: () => STREAMS_SCENARIO_SETTINGS },
+      streams: { ...DEFAULT_STREAMS_SETTINGS, storesDescriptions: true, of: () => STREAMS_SCENARIO_SETTINGS },
     });
     const transcript = new StreamsTranscript(world.streamsStage());
     await STREAMS_SCENARIOS[name]?.(transcript);

@@ -1,4 +1,4 @@
-// Stories of streams groups. How they come out is in streams-scenarios.golden.txt; a real Kafka 4.3.1 tells the same (kafka-streams-scenarios.ts).
+// Stories of streams groups. How they come out is in streams-scenarios.golden.txt; a real Kafka 4.4.0 tells the same (kafka-streams-scenarios.ts).
 import type { StreamsGroupConfig } from '../../../settings/streams-group-config.ts';
 import { MEMBER_SCENARIOS } from '../member-scenarios.ts';
 import type { StreamsTranscript } from './streams-transcript.ts';
@@ -13,7 +13,21 @@ export const STREAMS_SCENARIO_SETTINGS: StreamsGroupConfig = {
   assignmentIntervalMs: 0,
   initialRebalanceDelayMs: 0,
   standbyReplicas: 1,
+  rackAwareTags: [],
+  taskOffsetIntervalMs: 60_000,
+  acceptableRecoveryLag: 10_000,
 };
+
+const offset = (partition: number, value: number) => ({ subtopologyId: '0', partition, offset: value });
+/** A node with every field set, including those that do not apply to its type. */
+const node = (name: string, nodeType: number) => ({
+  name,
+  nodeType,
+  sourceTopics: ['orders', 'orders'],
+  sinkTopic: 'payments',
+  stores: ['counts'],
+  successors: ['next'],
+});
 
 export const STREAMS_SCENARIOS: Readonly<Record<string, (t: StreamsTranscript) => Promise<void>>> = {
   ...MEMBER_SCENARIOS,
@@ -71,7 +85,7 @@ export const STREAMS_SCENARIOS: Readonly<Record<string, (t: StreamsTranscript) =
     await t.join('a', 'stateless', { activeTasks: null });
     await t.join('a', 'stateless', { rebalanceTimeoutMs: -1 });
     await t.join('a', 'stateless', { topology: null });
-    await t.join('a', 'stateless', { instanceId: 'i' });
+    await t.join('a', 'stateless', { instanceId: ' ' });
     await t.join('a', 'stateless', { memberId: '' });
     await t.join('a', 'stateless', { rackId: ' ' });
     await t.join('a');
@@ -82,6 +96,90 @@ export const STREAMS_SCENARIOS: Readonly<Record<string, (t: StreamsTranscript) =
     await t.beat('a', { activeTasks: [{ subtopologyId: '0', partitions: [3] }] });
     await t.beat('a', { warmupTasks: [{ subtopologyId: '0', partitions: [0] }] });
     await t.beat('a', { taskOffsets: [] });
+  },
+  'a static member restarts without a rebalance': async (t) => {
+    const instance = { instanceId: 'i', processId: 'p' };
+    await t.join('a', 'stateless', instance);
+    await t.join('b', 'stateless', instance);
+    await t.beat('b', { instanceId: 'i' });
+    await t.beat('a', { instanceId: 'other' });
+    await t.leave('b', { instanceId: 'i', memberEpoch: -2 });
+    await t.leave('a', { instanceId: 'i', memberEpoch: -2 });
+    await t.describe();
+    await t.join('b', 'stateless', { ...instance, userEndpoint: { host: 'new', port: 80 } });
+    await t.commit('b', 5, { epoch: 1 });
+    await t.beat('a', { instanceId: 'i', memberEpoch: 2 });
+    await t.describe();
+    await t.describeDetails();
+    await t.leave('b', { instanceId: 'i', memberEpoch: -2 });
+    await t.join('c', 'stateless', { instanceId: 'i', processId: 'another' });
+    await t.leave('c', { instanceId: 'i' });
+    await t.describe();
+  },
+  'a static member restarts while it revokes tasks': async (t) => {
+    const instance = { instanceId: 'i', processId: 'p' };
+    await t.join('a', 'stateless', instance);
+    await t.join('b');
+    await t.beat('a', { instanceId: 'i' });
+    await t.leave('a', { instanceId: 'i', memberEpoch: -2 });
+    await t.beat('b');
+    await t.join('c', 'stateless', instance);
+    await t.describe();
+  },
+  'an absent static member expires with its session': async (t) => {
+    await t.join('a', 'stateless', { instanceId: 'i' });
+    await t.leave('a', { instanceId: 'i', memberEpoch: -2 });
+    await t.pass(2_200);
+    await t.describe();
+  },
+  'task offsets are described until the member leaves': async (t) => {
+    // Kafka drops the offsets of the heartbeat that creates the group.
+    await t.join('a');
+    await t.beat('a', { taskOffsets: [offset(1, 7), offset(0, 5)] });
+    await t.beat('a', { taskEndOffsets: [offset(0, 9)] });
+    await t.beat('a', { taskOffsets: [offset(0, 1), offset(0, 2)] });
+    await t.describeDetails();
+    await t.leave('a');
+    await t.join('a');
+    await t.describeDetails();
+  },
+  'the member with the most recent local state takes over a task': async (t) => {
+    await t.join('a');
+    await t.join('b', 'stateless', { taskOffsets: [offset(0, 5), offset(1, 9)] });
+    await t.leave('a');
+    await t.leave('b');
+    await t.join('a');
+    await t.join('b', 'stateless', { taskOffsets: [offset(2, 5)] });
+    await t.join('c', 'stateless', { taskOffsets: [offset(1, 5)] });
+    await t.join('d', 'stateless', { taskOffsets: [offset(0, 5)] });
+    await t.join('e', 'stateless', { taskOffsets: [offset(0, 9)] });
+    await t.leave('a');
+    await t.beat('e');
+    await t.describe();
+  },
+  'the coordinator requests the topology description once and stores it': async (t) => {
+    await t.upload('a', {});
+    await t.join('a');
+    t.apiVersion = 1;
+    await t.beat('a');
+    await t.beat('a');
+    await t.describeDetails();
+    const nodes = [node('in', 1), node('count', 2), node('out', 3)];
+    const global = { source: node('g-in', 1), processor: node('g-store', 2) };
+    const uploading = (subtopologyNodes: typeof nodes, store: typeof global) => ({
+      topologyDescription: {
+        subtopologies: [{ subtopologyId: '0', nodes: subtopologyNodes }],
+        globalStores: [store],
+      },
+    });
+    await t.upload('', {});
+    await t.upload('b', {});
+    await t.upload('a', { topologyEpoch: 1 });
+    await t.upload('a', uploading([node('odd', 4)], global));
+    await t.upload('a', uploading(nodes, { ...global, source: node('sink', 3) }));
+    await t.upload('a', uploading(nodes, global));
+    await t.beat('a');
+    await t.describeDetails();
   },
   'another topology': async (t) => {
     await t.join('a');

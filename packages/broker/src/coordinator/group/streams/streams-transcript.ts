@@ -20,6 +20,10 @@ import {
   type StreamsGroupHeartbeatResponse,
   type Topology,
 } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
+import type {
+  StreamsGroupTopologyDescriptionUpdateRequest,
+  StreamsGroupTopologyDescriptionUpdateResponse,
+} from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
 import type { GroupCoordinator } from '../group-coordinator.ts';
 import { MemberTranscript, type OffsetCoordinator } from '../member-transcript.ts';
 
@@ -29,6 +33,10 @@ export interface AnyStreamsCoordinator extends OffsetCoordinator {
     request: StreamsGroupHeartbeatRequest,
     client: Parameters<GroupCoordinator['streamsGroupHeartbeat']>[1],
   ): Promise<StreamsGroupHeartbeatResponse>;
+  streamsGroupTopologyDescriptionUpdate(
+    request: StreamsGroupTopologyDescriptionUpdateRequest,
+    client: { readonly apiVersion: number },
+  ): Promise<StreamsGroupTopologyDescriptionUpdateResponse>;
   readonly streamsGroupDescribe: (
     request: Parameters<GroupCoordinator['streamsGroupDescribe']>[0],
     client: { readonly apiVersion: number },
@@ -95,6 +103,8 @@ interface Told {
 }
 
 export class StreamsTranscript extends MemberTranscript<AnyStreamsCoordinator> {
+  /** The version of the heartbeats. */
+  apiVersion = 0;
   readonly #told = new Map<string, Told>();
 
   override epochOf(name: string): number | undefined {
@@ -148,10 +158,51 @@ export class StreamsTranscript extends MemberTranscript<AnyStreamsCoordinator> {
     );
   }
 
+  async upload(
+    memberId: string,
+    fields: Partial<StreamsGroupTopologyDescriptionUpdateRequest>,
+  ): Promise<void> {
+    const topologyDescription = { subtopologies: [], globalStores: [] };
+    const request = { groupId: this.groupId, memberId, topologyEpoch: 0, topologyDescription, ...fields };
+    await this.tell(
+      `${memberId || '""'} uploads a description`,
+      this.stage.coordinator.streamsGroupTopologyDescriptionUpdate(request, this.client(0)),
+      ({ errorCode, errorMessage }) => `${errorName(errorCode)} ${errorMessage ?? ''}`.trimEnd(),
+    );
+  }
+
+  /** Records the fields that Kafka 4.4 added to StreamsGroupDescribe or began to fill. */
+  async describeDetails(): Promise<void> {
+    const request = newStreamsGroupDescribeRequest({
+      groupIds: [this.groupId],
+      includeTopologyDescription: true,
+    });
+    await this.tell(
+      'describe details',
+      this.stage.coordinator.streamsGroupDescribe(request, this.client(1)),
+      ({ groups: [group] }) =>
+        JSON.stringify({
+          assignor: group?.assignorName,
+          status: group?.topologyDescriptionStatus,
+          description: group?.topologyDescription,
+          members: group?.members
+            .map(({ memberId, instanceId, taskOffsets, taskEndOffsets }) => ({
+              memberId,
+              instanceId,
+              taskOffsets,
+              taskEndOffsets,
+            }))
+            .toSorted((left, right) => (left.memberId < right.memberId ? -1 : 1)),
+        }),
+    );
+  }
+
   async #beat(line: string, name: string, more: Partial<StreamsGroupHeartbeatRequest>): Promise<void> {
     const request = newStreamsGroupHeartbeatRequest({ groupId: this.groupId, memberId: name, ...more });
-    await this.tell(line, this.stage.coordinator.streamsGroupHeartbeat(request, this.client(0)), (response) =>
-      this.#hear(name, response),
+    await this.tell(
+      line,
+      this.stage.coordinator.streamsGroupHeartbeat(request, this.client(this.apiVersion)),
+      (response) => this.#hear(name, response),
     );
   }
 
@@ -166,7 +217,8 @@ export class StreamsTranscript extends MemberTranscript<AnyStreamsCoordinator> {
     const statuses = (response.status ?? []).map(
       ({ statusCode, statusDetail }) => `; ${statusCode}: ${statusDetail}`,
     );
-    return `${name}: epoch ${memberEpoch}${tasks}${statuses.join('')}`;
+    const upload = response.topologyDescriptionRequired ? '; description required' : '';
+    return `${name}: epoch ${memberEpoch}${tasks}${statuses.join('')}${upload}`;
   }
 }
 

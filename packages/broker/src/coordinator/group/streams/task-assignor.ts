@@ -1,4 +1,4 @@
-// Who is to have which tasks: the `sticky` assignor of Kafka 4.3, the only one for streams groups.
+// Who is to have which tasks: the `sticky` assignor of Kafka 4.4, the only one for streams groups.
 //
 //   active     stays where it was, then goes to whoever followed its state, as long as that member has less than its share; the rest to the least loaded
 //   standby    of tasks with state, `streams.num.standby.replicas` times: goes back to whoever knows the state, likewise; the rest to the least loaded
@@ -7,13 +7,15 @@
 import type { TargetPartitions } from '../consumer/member-partitions.ts';
 import type { Subtopology } from './configured-topology.ts';
 import { Workers, type AssignedRole, type Task, type Worker } from './task-workers.ts';
-import { readTaskKey, taskKey } from './tasks.ts';
+import { readTaskKey, taskKey, type TaskOffset } from './tasks.ts';
 
 export interface AssignableMember {
   readonly memberId: string;
   readonly processId: string;
   /** The last target. */
   readonly current: TargetPartitions;
+  /** State that the member has on disk, including that of tasks which it no longer runs. */
+  readonly taskOffsets?: readonly TaskOffset[];
 }
 
 /** @param standbyReplicas of each task with state; fewer where there are not enough processes */
@@ -27,6 +29,7 @@ export function assignTasks(
   const stateful = tasks.filter(({ subtopologyId }) => subtopologies.get(subtopologyId)?.isStateful === true);
   const workers = new Workers(members);
   noteHolders(members, workers, bySubtopologyId);
+  rankByLocalState(members, workers, bySubtopologyId);
   const activeShares = new Shares(tasks.length, members.length);
   const shares = new Shares(tasks.length + stateful.length * standbyReplicas, members.length);
 
@@ -95,6 +98,29 @@ function noteHolders(
       if (role === 'warmup' || ofSubtopology === undefined) continue;
       for (const partition of partitions) ofSubtopology[partition]?.before[role].push(worker);
     }
+  }
+}
+
+/**
+ * Adds members that report local state of a task to its standby candidates. Current standbys come first. Within
+ * each of the two classes, the member with the highest offset comes first.
+ */
+function rankByLocalState(
+  members: readonly AssignableMember[],
+  workers: Workers,
+  tasks: ReadonlyMap<string, readonly Task[]>,
+): void {
+  const reports = new Map<Task, Map<Worker, number>>();
+  for (const { memberId, taskOffsets = [] } of members)
+    for (const { subtopologyId, partition, offset } of taskOffsets) {
+      const task = tasks.get(subtopologyId)?.[partition];
+      if (task === undefined) continue;
+      reports.set(task, (reports.get(task) ?? new Map<Worker, number>()).set(workers.of(memberId), offset));
+    }
+  for (const [{ before }, offsets] of reports) {
+    const byOffset = (left: Worker, right: Worker) => (offsets.get(right) ?? 0) - (offsets.get(left) ?? 0);
+    const others = [...offsets.keys()].filter((worker) => !before.standby.includes(worker));
+    before.standby.sort(byOffset).push(...others.toSorted(byOffset));
   }
 }
 

@@ -2,7 +2,7 @@
 //
 //   active    reads, computes, writes
 //   standby   follows the state of an active task elsewhere, to take over from there
-//   warmup    does so to take over soon; Kafka 4.3 has the role in its messages and gives it to nobody
+//   warmup    does so to take over soon; Kafka 4.4 has the role in its messages and gives it to nobody
 //
 // All that members have is held in one map, as partitions of consumer groups are, under `role subtopology` in place of the topic's id. So whatever is known of
 // those (who owns them, how they are handed over) holds for tasks of every role.
@@ -51,4 +51,11 @@ export function readTasks({ activeTasks, standbyTasks, warmupTasks }: TaskLists)
     for (const { subtopologyId, partitions } of roles[role])
       if (partitions.length > 0) tasks.set(taskKey(role, subtopologyId), new Set(partitions));
   return tasks;
+}
+
+/** The sum of a task's changelog offsets, as a member reports it. */
+export interface TaskOffset {
+  readonly subtopologyId: string;
+  readonly partition: number;
+  readonly offset: number;
 }

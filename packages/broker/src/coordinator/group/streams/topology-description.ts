@@ -1,0 +1,187 @@
+// Topology descriptions of streams groups (KIP-1331): the processor graph that `Topology.describe()` prints.
+//
+// Kafka hands descriptions to a plugin. Moldau implements the one that Kafka ships, which keeps them in memory.
+// The coordinator requests the description in a heartbeat response, a member uploads it with
+// StreamsGroupTopologyDescriptionUpdate, and StreamsGroupDescribe returns it.
+//
+// Invariants:
+// - A description belongs to the group's topology, which cannot change while the group exists.
+// - A description counts towards the coordinator's memory limit and is deleted with its group.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import type {
+  DescribedGroup,
+  TopologyDescription,
+  TopologyDescriptionNode,
+} from '@moldau/protocol/generated/streams-group-describe.ts';
+import {
+  newStreamsGroupTopologyDescriptionUpdateResponse,
+  type StreamsGroupTopologyDescriptionUpdateRequest as UpdateRequest,
+  type StreamsGroupTopologyDescriptionUpdateResponse as UpdateResponse,
+} from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
+import type { DecisionContext } from '../../coordinator-shard.ts';
+import { unanswered } from '../../unanswered.ts';
+import { isRefusal, refused, type Refusal } from '../consumer/consumer-answer.ts';
+import { answered, type GroupDecision } from '../group-decision.ts';
+import type { GroupShards } from '../group-shards.ts';
+import type { GroupState } from '../group-state.ts';
+import { unknownMember } from '../member-refusals.ts';
+import type { StoredDescription, StreamsGroup, StreamsMember } from './streams-group.ts';
+
+const NodeType = { SOURCE: 1, PROCESSOR: 2, SINK: 3 } as const;
+const DescriptionStatus = { NOT_STORED: 1, AVAILABLE: 3 } as const;
+
+/** The first version of StreamsGroupHeartbeat whose response can request the description. */
+const DESCRIPTION_VERSION = 1;
+/** How long one member has to upload the description before the coordinator requests it again. */
+const REQUEST_BACKOFF_MS = 30_000;
+/** Estimated memory overhead of a node and of a string. */
+const NODE_BYTES = 300;
+const STRING_BYTES = 32;
+/** Limit on the nodes and names of one description. It bounds the time that an upload blocks the event loop. */
+const MAX_ELEMENTS = 100_000;
+
+/** Whether the response to this member's heartbeat should request the description. */
+export function isDescriptionDue(
+  group: StreamsGroup,
+  member: StreamsMember,
+  apiVersion: number,
+  monotonicMs: number,
+): boolean {
+  return (
+    apiVersion >= DESCRIPTION_VERSION &&
+    group.description === undefined &&
+    member.topologyEpoch === group.topology?.epoch &&
+    monotonicMs - group.descriptionRequestedAtMs >= REQUEST_BACKOFF_MS
+  );
+}
+
+/** The fields of StreamsGroupDescribe for a request that sets `includeTopologyDescription`. */
+export const describedTopologyFields = ({ description }: StreamsGroup): Partial<DescribedGroup> => ({
+  topologyDescription: description?.value ?? null,
+  topologyDescriptionStatus:
+    description === undefined ? DescriptionStatus.NOT_STORED : DescriptionStatus.AVAILABLE,
+});
+
+export async function handleTopologyDescriptionUpdate(
+  shards: GroupShards,
+  request: UpdateRequest,
+): Promise<UpdateResponse> {
+  let error: Refusal | undefined;
+  if (request.memberId.trim() === '') error = refused('INVALID_REQUEST', "MemberId can't be empty.");
+  else if (request.groupId.trim() === '') error = refused('INVALID_REQUEST', "GroupId can't be empty.");
+  else
+    try {
+      error = await shards.decide<Refusal | undefined>(request.groupId, (state, context) =>
+        decideUpdate(state, context, request),
+      );
+    } catch (cause) {
+      error = refused(unanswered(cause), '');
+    }
+  return newStreamsGroupTopologyDescriptionUpdateResponse(
+    error === undefined ? {} : { errorCode: ErrorCode[error.error], errorMessage: error.message || null },
+  );
+}
+
+function decideUpdate(state: GroupState, context: DecisionContext, request: UpdateRequest): GroupDecision {
+  const { groupId, memberId, topologyEpoch } = request;
+  const reject = (error: Refusal['error'], message: string) => answered(context, refused(error, message));
+  const group = state.streams.get(groupId);
+  if (group === undefined) {
+    const isOther = state.group(groupId) !== undefined || state.isOfNewKind(groupId);
+    return reject(
+      'GROUP_ID_NOT_FOUND',
+      `Group ${groupId} ${isOther ? 'is not a streams group' : 'not found'}.`,
+    );
+  }
+  if (!group.members.has(memberId)) return answered(context, unknownMember(groupId, memberId));
+  const currentEpoch = group.topology?.epoch ?? -1;
+  if (topologyEpoch !== currentEpoch)
+    return reject(
+      'INVALID_REQUEST',
+      `Topology epoch ${topologyEpoch} does not match the group's current topology epoch ${currentEpoch}.`,
+    );
+  const description = toStoredDescription(request.topologyDescription);
+  if (isRefusal(description)) return answered(context, description);
+  if (!state.hasRoomFor(state.streams.growthTo({ ...group, description })))
+    return reject(
+      'STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED',
+      `Cannot store the topology description of group '${groupId}' (about ${description.bytes} bytes): the group coordinator has reached its memory limit.`,
+    );
+  return {
+    ...answered(context, undefined),
+    changes: [
+      { kind: 'streams', groupId, timers: [], nowMs: context.monotonicMs, unstored: { description } },
+    ],
+  };
+}
+
+const allNodes = ({ subtopologies, globalStores }: TopologyDescription): TopologyDescriptionNode[] => [
+  ...subtopologies.flatMap(({ nodes }) => nodes),
+  ...globalStores.flatMap(({ source, processor }) => [source, processor]),
+];
+
+/** Every topic that a description names, including the sources of global stores and the sinks. */
+export const describedTopics = (description: TopologyDescription): string[] =>
+  allNodes(description).flatMap(({ sourceTopics, sinkTopic }) =>
+    sinkTopic === null ? sourceTopics : [...sourceTopics, sinkTopic],
+  );
+
+function isTooLarge({ subtopologies, globalStores }: TopologyDescription): boolean {
+  let left = MAX_ELEMENTS - subtopologies.length;
+  const fits = ({ sourceTopics, stores, successors }: TopologyDescriptionNode): boolean =>
+    (left -= 1 + sourceTopics.length + stores.length + successors.length) >= 0;
+  return !(
+    left >= 0 &&
+    subtopologies.every(({ nodes }) => nodes.every(fits)) &&
+    globalStores.every(({ source, processor }) => fits(source) && fits(processor))
+  );
+}
+
+function toStoredDescription(uploaded: TopologyDescription): StoredDescription | Refusal {
+  if (isTooLarge(uploaded))
+    return refused(
+      'STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED',
+      `The topology description has more than ${MAX_ELEMENTS} nodes and names.`,
+    );
+  const unknown = allNodes(uploaded).find(
+    ({ nodeType }) => nodeType < NodeType.SOURCE || nodeType > NodeType.SINK,
+  );
+  if (unknown !== undefined)
+    return refused('INVALID_REQUEST', `Unknown topology node type: ${unknown.nodeType}`);
+  const { subtopologies, globalStores } = uploaded;
+  if (
+    globalStores.some(
+      ({ source, processor }) =>
+        source.nodeType !== NodeType.SOURCE || processor.nodeType !== NodeType.PROCESSOR,
+    )
+  )
+    return refused('INVALID_REQUEST', 'Global store must be composed of a source and a processor node.');
+  const value = {
+    subtopologies: subtopologies.map(({ subtopologyId, nodes }) => ({
+      subtopologyId,
+      nodes: nodes.map(normalizeNode),
+    })),
+    globalStores: globalStores.map(({ source, processor }) => ({
+      source: normalizeNode(source),
+      processor: normalizeNode(processor),
+    })),
+  };
+  let bytes = 0;
+  for (const { subtopologyId } of subtopologies) bytes += NODE_BYTES + 2 * subtopologyId.length;
+  for (const { name, sinkTopic, sourceTopics, stores, successors } of allNodes(value)) {
+    bytes += NODE_BYTES;
+    for (const text of [name, sinkTopic ?? '', ...sourceTopics, ...stores, ...successors])
+      bytes += STRING_BYTES + 2 * text.length;
+  }
+  return { value, bytes };
+}
+
+/** Like Kafka, drops duplicate names and the fields that do not apply to the node's type. */
+const normalizeNode = (node: TopologyDescriptionNode): TopologyDescriptionNode => ({
+  name: node.name,
+  nodeType: node.nodeType,
+  sourceTopics: node.nodeType === NodeType.SOURCE ? [...new Set(node.sourceTopics)] : [],
+  sinkTopic: node.nodeType === NodeType.SINK ? node.sinkTopic : null,
+  stores: node.nodeType === NodeType.PROCESSOR ? [...new Set(node.stores)] : [],
+  successors: [...new Set(node.successors)],
+});

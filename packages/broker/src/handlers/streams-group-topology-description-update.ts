@@ -1,0 +1,28 @@
+// StreamsGroupTopologyDescriptionUpdate: a member uploads the description of its topology (KIP-1331).
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  newStreamsGroupTopologyDescriptionUpdateResponse as newResponse,
+  streamsGroupTopologyDescriptionUpdateRequest,
+  streamsGroupTopologyDescriptionUpdateResponse,
+  type StreamsGroupTopologyDescriptionUpdateRequest as Request,
+  type StreamsGroupTopologyDescriptionUpdateResponse as Response,
+} from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
+import { STREAMS_VERSION } from '../image/features.ts';
+import { streamsGroupTopologyDescriptionUpdate as guard } from './access/streams-guards.ts';
+import { defineApi } from './services.ts';
+
+export const streamsGroupTopologyDescriptionUpdate = defineApi<Request, Response>({
+  request: streamsGroupTopologyDescriptionUpdateRequest,
+  response: streamsGroupTopologyDescriptionUpdateResponse,
+  guard,
+  handle({ groups, metadata, settings }, _context, request) {
+    const errorCode = ErrorCode.UNSUPPORTED_VERSION;
+    if (!metadata.image.features.has(STREAMS_VERSION)) return newResponse({ errorCode });
+    if (!settings.streams.storesDescriptions)
+      return newResponse({
+        errorCode,
+        errorMessage: 'The broker has no streams group topology description plugin configured.',
+      });
+    return groups.streamsGroupTopologyDescriptionUpdate(request);
+  },
+});

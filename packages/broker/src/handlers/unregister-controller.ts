@@ -1,0 +1,33 @@
+// UnregisterController (Kafka 4.4): removes the registration of a KRaft controller that was shut down for good.
+//
+// Moldau has no controller registrations. DescribeQuorum reports one broker as the only voter, so the responses
+// are those of a Kafka cluster with one controller. No request succeeds, so there is no change to audit.
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import {
+  newUnregisterControllerResponse,
+  unregisterControllerRequest,
+  unregisterControllerResponse,
+  type UnregisterControllerRequest,
+  type UnregisterControllerResponse,
+} from '@moldau/protocol/generated/unregister-controller.ts';
+import { unregisterController as guard } from './access/cluster-guards.ts';
+import { controllerOf } from './metadata.ts';
+import { defineApi } from './services.ts';
+
+export const unregisterController = defineApi<UnregisterControllerRequest, UnregisterControllerResponse>({
+  request: unregisterControllerRequest,
+  response: unregisterControllerResponse,
+  guard,
+  handle: ({ metadata }, _context, { controllerId }) =>
+    newUnregisterControllerResponse(
+      controllerId === controllerOf(metadata.image)
+        ? {
+            errorCode: ErrorCode.INVALID_REQUEST,
+            errorMessage: 'Controller cannot unregister itself while it is active.',
+          }
+        : {
+            errorCode: ErrorCode.CONTROLLER_ID_NOT_REGISTERED,
+            errorMessage: `Controller ID ${controllerId} is not currently registered.`,
+          },
+    ),
+});
