@@ -8,7 +8,7 @@ import { join, resolve } from 'node:path';
 import { startChild } from './child.ts';
 import { freePort } from './free-port.ts';
 
-const VERSION = '4.3.1';
+export const KAFKA_VERSION = '4.4.0';
 /** The first start downloads some 120 jars with Maven. */
 const INSTALL_TIMEOUT_MS = 600_000;
 
@@ -35,18 +35,18 @@ export async function findKafka(root: string, scratch: string): Promise<KafkaHom
         `load generators from it. Put the shared folder beside the repository, or name it in MOLDAU_SHARED.`,
     );
   }
-  const dist = process.env['KAFKA_DIST'] ?? join(tmpdir(), `kafka-dist-${VERSION}`);
+  const dist = process.env['KAFKA_DIST'] ?? join(tmpdir(), `kafka-dist-${KAFKA_VERSION}`);
   if (!existsSync(join(dist, 'ok'))) await install(script, dist, scratch);
   return { services, dist };
 }
 
 /** The script fetches the jars before it starts a broker: start one, and stop it once it is ready. */
 async function install(script: string, dist: string, scratch: string): Promise<void> {
-  process.stderr.write(`bench: fetching Kafka ${VERSION}'s jars, once ...\n`);
+  process.stderr.write(`bench: fetching Kafka ${KAFKA_VERSION}'s jars, once ...\n`);
   const port = await freePort();
   await new Promise<void>((ready, failed) => {
     const child = startChild([script, '--port', String(port), '--dir', scratch], {
-      env: { ...process.env, KAFKA_DIST: dist },
+      env: { ...process.env, KAFKA_DIST: dist, KAFKA_VERSION },
       onStdout(text) {
         if (text.includes('READY')) child.stop().then(ready, failed);
       },

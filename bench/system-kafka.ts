@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { startServer, type System, type SystemName } from './system.ts';
-import type { KafkaHome } from './kafka-home.ts';
+import { KAFKA_VERSION, type KafkaHome } from './kafka-home.ts';
 
 const START_TIMEOUT_MS = 60_000;
 const LOOK_MS = 200;
@@ -33,7 +33,7 @@ function system(
           String(brokers),
           ...[...settings, ...more(port)].flatMap((setting) => ['--set', setting]),
         ],
-        env: { ...process.env, KAFKA_DIST: home.dist },
+        env: { ...process.env, KAFKA_DIST: home.dist, KAFKA_VERSION },
         timeoutMs: START_TIMEOUT_MS,
         // The shell that waits for the JVM is the script's, not Kafka's.
         process: (processName) => processName === 'java',

@@ -1,4 +1,4 @@
-// The two clusters that the suite runs on: a Moldau of its own as a process, and Apache Kafka, one that runs or one of its own: 4.3.1, or
+// The two clusters that the suite runs on: a Moldau of its own as a process, and Apache Kafka, one that runs or one of its own: 4.4.0, or
 // another version.
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -51,7 +51,7 @@ export async function startMoldauCluster(): Promise<StartedCluster> {
 }
 
 /**
- * @param release default: 4.3.1, with the tools of that version
+ * @param release default: 4.4.0, with the tools of that version
  * @throws MissingTool without Java or Maven; Error when that version cannot be had
  */
 export async function startKafka(release?: KafkaRelease): Promise<StartedCluster> {

@@ -23,7 +23,7 @@ const USAGE = `usage: npm run test:client -- [--only AREA]... [--except AREA]...
   --on        moldau: our brokers; kafka: Apache Kafka; alone: the tests that bring their own (*.alone.ts); default: all three
               cluster: our brokers as three processes over PostgreSQL and an S3 store
   --kafka     a Kafka that runs already; default: one is started, which needs Java and Maven
-  --kafka-version   the Kafka that is started, from 2.1.0 on; default 4.3.1. Runs on it only, unless --on says otherwise
+  --kafka-version   the Kafka that is started, from 2.1.0 on; default 4.4.0. Runs on it only, unless --on says otherwise
   --limit     seconds for one file; default 180`;
 
 interface Totals {

@@ -1,7 +1,7 @@
 // Java programs of a test: their jars fetched by Maven, their sources compiled, both once, into the cache folder of the interop suite.
 import { existsSync, globSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { cacheFolder, installOnce } from '../interop/cache-folder.ts';
+import { cacheFolder, installOnce, nameForPom } from '../interop/cache-folder.ts';
 import { needCommand } from '../interop/missing-tool.ts';
 import { runCommand } from '../interop/run-command.ts';
 
@@ -29,11 +29,12 @@ export class JavaPrograms {
     const java = needCommand(['java'], `run ${name}`);
     const javac = needCommand(['javac'], `compile ${name}`);
     const maven = needCommand(['mvn'], `fetch the jars of ${name}`);
-    const target = join(cacheFolder, name);
     const own = join(folder, 'pom.xml');
     const pom = existsSync(own) ? own : join(shared, 'pom.xml');
+    const entry = nameForPom(name, pom);
+    const target = join(cacheFolder, entry);
     const sources = [...new Set([shared, folder])].flatMap((from) => globSync(join(from, '*.java')).sort());
-    await installOnce(name, target, [pom, ...sources], async () => {
+    await installOnce(entry, target, [pom, ...sources], async () => {
       const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${target}`, '-DincludeScope=runtime'];
       await runCommand(maven, ['-q', '-B', '-f', pom, ...goal], { deadlineMs: 300_000 });
       await runCommand(javac, ['-encoding', 'UTF-8', '-cp', join(target, '*'), '-d', target, ...sources], {

@@ -10,6 +10,13 @@ export const root: string = dirname(dirname(here));
 export const cacheFolder: string = join(root, '.cache', 'interop');
 
 /**
+ * A cache entry name that changes with the pom. Maven does not remove the jars of an earlier version from a
+ * directory, and a class path with two versions of Kafka fails in obscure ways.
+ */
+export const nameForPom = (name: string, pom: string): string =>
+  `${name}-${createHash('sha256').update(readFileSync(pom)).digest('hex').slice(0, 8)}`;
+
+/**
  * Runs `install`, which fills `folder`, unless that has been done for exactly these inputs before (a pom, a lock file,
  * sources): a stamp in the cache folder, by `name`, keeps their hash. An install that fails leaves no stamp, so that the
  * next run tries again. Of several processes that want the same at the same time one installs, and the others wait for it.

@@ -9,11 +9,6 @@ export interface IntendedDifference {
 }
 
 export const INTENDED: readonly IntendedDifference[] = [
-  ...['errors.deadletterqueue.group.enable', 'errors.deadletterqueue.topic.name.prefix'].map((path) => ({
-    step: '',
-    path,
-    reason: 'Dead letters of share groups (KIP-1191) came with Kafka 4.4.',
-  })),
   ...['memberEpoch', 'assignment'].map((path) => ({
     step: 'share heartbeat: ',
     path,
@@ -52,6 +47,11 @@ export const INTENDED: readonly IntendedDifference[] = [
     path: 'nodes.listeners',
     reason:
       'Kafka names the listener of its controller; Moldau has none beside the listener of the broker, and names that.',
+  },
+  {
+    step: 'quorum: the metadata',
+    path: '.replicaDirectoryId',
+    reason: 'Moldau has no KRaft log directory, so its voter has the zero id that Kafka 4.3 reports.',
   },
   {
     step: 'topic partitions',

@@ -10,6 +10,7 @@ import { ending } from './steps/ending.ts';
 import { features } from './steps/features.ts';
 import { groupSettings } from './steps/group-settings.ts';
 import { groups } from './steps/groups.ts';
+import { kafka44 } from './steps/kafka-4-4.ts';
 import { producing } from './steps/producing.ts';
 import { quorum } from './steps/quorum.ts';
 import { quotas } from './steps/quotas.ts';
@@ -38,6 +39,7 @@ export const STEPS: readonly Step[] = [
   ...consumerGroups,
   ...shareGroups,
   ...streamsGroups,
+  ...kafka44,
   ...reassignments,
   ...quotas,
   ...access,

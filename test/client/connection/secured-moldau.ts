@@ -20,7 +20,8 @@ export async function startSecuredMoldau(): Promise<SecuredKafka> {
     const start = async (own: readonly number[]): Promise<BrokerProcess> => {
       const config = join(folder, 'server.properties');
       const url = `sasl.oauthbearer.jwks.endpoint.url=${pathToFileURL(join(folder, 'keys.json')).href}`;
-      writeFileSync(config, [...settings(own, certificates), url].join('\n'));
+      const optOut = ['issuer', 'audience'].map((claim) => `sasl.oauthbearer.allow.unverified.${claim}=true`);
+      writeFileSync(config, [...settings(own, certificates), url, ...optOut].join('\n'));
       const broker = new BrokerProcess(join(folder, 'data'), own[0], ['--config', config]);
       await broker.start();
       return broker;

@@ -4,7 +4,7 @@
 import type { ClientSource } from '../client.ts';
 import { confluentKafkaPython } from './confluent-kafka-python.ts';
 import { franzGo } from './franz-go.ts';
-import { javaTools } from './java-tools.ts';
+import { javaTools, previousJavaTools } from './java-tools.ts';
 import { kafkajs } from './kafkajs.ts';
 import { kcat } from './kcat.ts';
 import { platformatic } from './platformatic.ts';
@@ -12,6 +12,7 @@ import { platformatic } from './platformatic.ts';
 export const allClients: readonly ClientSource[] = [
   kafkajs,
   javaTools,
+  previousJavaTools,
   platformatic,
   kcat,
   confluentKafkaPython,

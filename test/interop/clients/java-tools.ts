@@ -1,4 +1,4 @@
-// Kafka's own command-line tools (4.3.1), so its Java producer, consumer and admin client as many operate them.
+// Kafka's own command-line tools, so its Java producer, consumer and admin client as many operate them.
 import type { ClientSource, Codec, InteropClient, JoinOptions, Member, RowRange } from '../client.ts';
 import type { Row } from '../dataset.ts';
 import { javaScenarios } from '../java/java-scenarios.ts';
@@ -12,12 +12,20 @@ import { StreamingMember, type Said } from '../streaming-member.ts';
 export const javaTools: ClientSource = {
   name: 'java-tools',
   async prepare(bootstrap) {
-    return new JavaToolsClient(await JavaTools.install(bootstrap));
+    return new JavaToolsClient(javaTools.name, await JavaTools.install(bootstrap));
+  },
+};
+
+/** The previous Kafka release. Its clients use the API versions that 4.4 superseded. */
+export const previousJavaTools: ClientSource = {
+  name: 'java-tools-4.3',
+  async prepare(bootstrap) {
+    return new JavaToolsClient(previousJavaTools.name, await JavaTools.install(bootstrap, '4.3.1'));
   },
 };
 
 class JavaToolsClient implements InteropClient {
-  readonly name = 'java-tools';
+  readonly name: string;
   readonly version: string;
   readonly codecs: Readonly<Record<Codec, true | string>> = {
     none: true,
@@ -30,7 +38,8 @@ class JavaToolsClient implements InteropClient {
   readonly ownScenarios: readonly Scenario[];
   readonly #tools: JavaTools;
 
-  constructor(tools: JavaTools) {
+  constructor(name: string, tools: JavaTools) {
+    this.name = name;
     this.#tools = tools;
     this.version = tools.version;
     this.ownScenarios = javaScenarios(tools);

@@ -15,7 +15,7 @@ import { delimiter, join } from 'node:path';
 import { generatedCodecs, type CodecUnderTest } from '../../../packages/protocol/gen/generated-codecs.ts';
 import { randomBelow, randomMessage } from '../../../packages/protocol/gen/random-message.ts';
 import { Reader, Writer } from '../../../packages/protocol/src/index.ts';
-import { cacheFolder, installOnce } from '../cache-folder.ts';
+import { cacheFolder, installOnce, nameForPom } from '../cache-folder.ts';
 import { needCommand } from '../missing-tool.ts';
 import { runCommand } from '../run-command.ts';
 
@@ -147,10 +147,11 @@ async function askJava(frames: readonly Buffer[]): Promise<Buffer[]> {
 async function compileJava(): Promise<string> {
   const pom = join(import.meta.dirname, 'pom.xml');
   const source = join(import.meta.dirname, 'JavaCodec.java');
-  const folder = join(cacheFolder, 'java-codec');
+  const entry = nameForPom('java-codec', pom);
+  const folder = join(cacheFolder, entry);
   const classes = join(folder, 'classes');
   const classPath = [classes, join(folder, 'jars', '*')].join(delimiter);
-  await installOnce('java-codec', folder, [pom, source], async () => {
+  await installOnce(entry, folder, [pom, source], async () => {
     const maven = needCommand(['mvn'], "fetch the jars of Kafka's codecs");
     const compiler = needCommand(['javac'], 'compile JavaCodec.java');
     mkdirSync(classes, { recursive: true });

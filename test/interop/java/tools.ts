@@ -5,7 +5,8 @@ import { needCommand } from '../missing-tool.ts';
 import { runCommand } from '../run-command.ts';
 import { ToolRunner } from './tool-runner.ts';
 
-const libraries = join(cacheFolder, 'java');
+/** The Kafka version that the suites compare with. */
+export const KAFKA_VERSION = '4.4.0';
 
 const TOOLS = {
   topics: 'org.apache.kafka.tools.TopicCommand',
@@ -24,18 +25,22 @@ const LOGGING = 'org.slf4j.simpleLogger';
 
 /** One compiler, one collector thread: of all these tools do, starting costs most. */
 const JVM = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Xshare:auto', '-Xmx256m'];
-const CLASS_PATH = ['-cp', [join(libraries, '*'), libraries].join(delimiter)];
 
 /** Kafka with all of its tools, the broker among them. Installs it if need be; throws a MissingTool without a JDK or Maven. */
-export async function installKafka(): Promise<{ readonly java: string; readonly classPath: string }> {
+export async function installKafka(
+  version = KAFKA_VERSION,
+): Promise<{ readonly java: string; readonly classPath: string }> {
   const java = needCommand(['java'], "run Kafka's command-line tools");
   const javac = needCommand(['javac'], 'compile what runs them');
   const pom = join(here, 'java', 'pom.xml');
   const source = join(here, 'java', 'ToolRunner.java');
   const maven = needCommand(['mvn'], "fetch Kafka's command-line tools");
-  await installOnce('java', libraries, [pom, source], async () => {
+  const libraries = join(cacheFolder, `java-${version}`);
+  await installOnce(`java-${version}`, libraries, [pom, source], async () => {
     const goal = ['dependency:copy-dependencies', `-DoutputDirectory=${libraries}`, '-DincludeScope=runtime'];
-    await runCommand(maven, ['-q', '-B', '-f', pom, ...goal], { deadlineMs: 300_000 });
+    await runCommand(maven, ['-q', '-B', '-f', pom, `-Dkafka.version=${version}`, ...goal], {
+      deadlineMs: 300_000,
+    });
     const compile = ['-encoding', 'UTF-8', '-cp', join(libraries, '*'), '-d', libraries, source];
     await runCommand(javac, compile, { deadlineMs: 300_000 });
   });
@@ -43,20 +48,27 @@ export async function installKafka(): Promise<{ readonly java: string; readonly 
 }
 
 export class JavaTools {
-  readonly version = '4.3.1';
+  readonly version: string;
   readonly java: string;
+  readonly #classPath: string;
   readonly #bootstrap: string;
   readonly #runner: ToolRunner;
 
-  private constructor(java: string, bootstrap: string) {
+  private constructor(
+    { java, classPath }: { java: string; classPath: string },
+    version: string,
+    bootstrap: string,
+  ) {
+    this.version = version;
+    this.#classPath = classPath;
     this.java = java;
     this.#bootstrap = bootstrap;
-    this.#runner = new ToolRunner(java, [`-D${LOGGING}.defaultLogLevel=off`, ...JVM, ...CLASS_PATH]);
+    this.#runner = new ToolRunner(java, [`-D${LOGGING}.defaultLogLevel=off`, ...JVM, '-cp', classPath]);
   }
 
   /** Installs the tools if need be; throws a MissingTool without a JDK or Maven. */
-  static async install(bootstrap: string): Promise<JavaTools> {
-    return new JavaTools((await installKafka()).java, bootstrap);
+  static async install(bootstrap: string, version = KAFKA_VERSION): Promise<JavaTools> {
+    return new JavaTools(await installKafka(version), version, bootstrap);
   }
 
   /** Runs a tool to its end and gives what it printed. */
@@ -67,7 +79,16 @@ export class JavaTools {
   /** The arguments of `java` for a console consumer, which is a process of its own: it must be possible to kill it. */
   consoleConsumer(args: readonly string[]): string[] {
     const logs = [`-D${LOGGING}.defaultLogLevel=off`, `-D${LOGGING}.log.${REBALANCES}=info`];
-    return [...logs, ...JVM, ...CLASS_PATH, CONSOLE_CONSUMER, '--bootstrap-server', this.#bootstrap, ...args];
+    return [
+      ...logs,
+      ...JVM,
+      '-cp',
+      this.#classPath,
+      CONSOLE_CONSUMER,
+      '--bootstrap-server',
+      this.#bootstrap,
+      ...args,
+    ];
   }
 
   close(): Promise<void> {

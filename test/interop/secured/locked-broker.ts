@@ -55,6 +55,8 @@ export async function startLockedBroker(): Promise<LockedBroker> {
     `ssl.keystore.location=${pair('broker', ['localhost'])}`,
     `ssl.truststore.location=${ca}`,
     `sasl.oauthbearer.jwks.endpoint.url=${pathToFileURL(file('keys.json', keys)).href}`,
+    'sasl.oauthbearer.allow.unverified.issuer=true',
+    'sasl.oauthbearer.allow.unverified.audience=true',
   ];
   const moldau = await startMoldau(['--config', file('server.properties', settings.join('\n'))]);
   const kafka = connect({ brokers: [moldau.bootstrap] });

@@ -24,6 +24,8 @@ async function ourAnswers(folder: string): Promise<Answers> {
     ...lockedSettings('127.0.0.1:0', '127.0.0.1:0'),
     'sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER',
     `sasl.oauthbearer.jwks.endpoint.url=${pathToFileURL(file).href}`,
+    'sasl.oauthbearer.allow.unverified.issuer=true',
+    'sasl.oauthbearer.allow.unverified.audience=true',
     'connection.failed.authentication.delay.ms=0',
   ];
   const pairs = settings.map((line) => [line.slice(0, line.indexOf('=')), line.slice(line.indexOf('=') + 1)]);

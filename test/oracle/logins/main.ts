@@ -25,6 +25,8 @@ try {
       `listener.name.in.oauthbearer.sasl.jaas.config=${OAUTH}.OAuthBearerLoginModule required;`,
       `listener.name.in.oauthbearer.sasl.server.callback.handler.class=${OAUTH}.OAuthBearerValidatorCallbackHandler`,
       `sasl.oauthbearer.jwks.endpoint.url=${url}`,
+      'sasl.oauthbearer.allow.unverified.issuer=true',
+      'sasl.oauthbearer.allow.unverified.audience=true',
       'delegation.token.expiry.check.interval.ms=1000',
     ],
   );

@@ -15,11 +15,6 @@ export const INTENDED: readonly IntendedDifference[] = [
     reason: 'Kafka writes min.insync.replicas into every new cluster itself (KIP-966).',
   },
   {
-    request: 'CreateTopics',
-    field: '.configs[errors.deadletterqueue.group.enable]',
-    reason: 'The setting for dead letters (KIP-1191), which Kafka has from 4.4 on.',
-  },
-  {
     request: 'FindCoordinator 3',
     field: 'errorMessage',
     reason: 'Kafka says "NONE" with an answer that has no error.',

@@ -308,6 +308,11 @@ const SHARE_AND_STREAMS: readonly Asked[] = [
     warmupTasks: [],
     topology: { epoch: 0, subtopologies: [{ subtopologyId: '0', sourceTopics: TOPICS }] },
   })),
+  asked('StreamsGroupTopologyDescriptionUpdate', 0, () => ({
+    groupId: 'm-group',
+    memberId: 'nobody',
+    topologyDescription: { subtopologies: [], globalStores: [] },
+  })),
   asked('StreamsGroupDescribe', 0, () => ({ groupIds: GROUPS, includeAuthorizedOperations: true })),
 ];
 
@@ -338,6 +343,14 @@ const TRANSACTIONS: readonly Asked[] = [
     groupId: 'm-group',
     topics: TOPICS.map((name) => ({ name, partitions: [{ partitionIndex: 0, committedOffset: 5 }] })),
   })),
+  asked('TxnOffsetCommit', 6, (subjects) => ({
+    ...ENDED,
+    groupId: 'm-group',
+    topics: TOPICS.map((name) => ({
+      topicId: idOf(subjects, name),
+      partitions: [{ partitionIndex: 0, committedOffset: 5 }],
+    })),
+  })),
   asked('EndTxn', 5, () => ({ ...ENDED, committed: false })),
   asked('WriteTxnMarkers', 1, () => ({
     markers: [{ ...NO_PRODUCER, topics: [{ name: 'm-topic', partitionIndexes: [7] }] }],
@@ -366,6 +379,7 @@ const CLUSTER: readonly Asked[] = [
   })),
   asked('UpdateFeatures', 2, () => ({ validateOnly: true, timeoutMs: 1000 })),
   asked('UnregisterBroker', 0, () => ({ brokerId: 99 })),
+  asked('UnregisterController', 0, () => ({ controllerId: 99 })),
   asked('DescribeClientQuotas', 1, () => ({
     components: [{ entityType: 'client-id', matchType: 0, match: 'm-client' }],
   })),

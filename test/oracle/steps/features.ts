@@ -80,11 +80,11 @@ export const features: Step[] = [
   update('the same', [['transaction.version', 2, UPGRADE]]),
   update('the same, as a downgrade', [['transaction.version', 2, SAFE_DOWNGRADE]]),
   versions('as at first'),
-  update('metadata too high', [['metadata.version', 31, UPGRADE]]),
+  update('metadata too high', [['metadata.version', 34, UPGRADE]]),
   update('metadata too low', [['metadata.version', 5, SAFE_DOWNGRADE]]),
   update('metadata lower', [['metadata.version', 29, SAFE_DOWNGRADE]], true),
   update('metadata lower, unsafe', [['metadata.version', 29, UNSAFE_DOWNGRADE]], true),
-  update('metadata the same', [['metadata.version', 30, UPGRADE]]),
+  update('metadata the same', [['metadata.version', 33, UPGRADE]]),
   ...['group', 'share', 'streams', 'eligible.leader.replicas', 'kraft'].flatMap((name) => {
     const feature = `${name}.version`;
     return [

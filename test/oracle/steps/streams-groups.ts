@@ -39,7 +39,11 @@ const without = (name: string, fields: Record<string, unknown>): Step =>
 const describe = (name: string, groupIds: (memory: Memory) => string[]): Step => ({
   name: `streams describe: ${name}`,
   api: 'StreamsGroupDescribe',
-  fields: (memory) => ({ groupIds: groupIds(memory), includeAuthorizedOperations: true }),
+  fields: (memory) => ({
+    groupIds: groupIds(memory),
+    includeAuthorizedOperations: true,
+    includeTopologyDescription: true,
+  }),
 });
 
 const setting = (name: string, value: string): Step =>
@@ -62,12 +66,11 @@ export const streamsGroups: Step[] = [
   without('no member id', { memberId: '' }),
   without('no group id', { groupId: '' }),
   without('blank rack', { rackId: ' ' }),
-  without('an instance id', { instanceId: 'i' }),
+  without('a blank instance id', { instanceId: ' ' }),
   without('no rebalance timeout', { rebalanceTimeoutMs: -1 }),
   without('no topology', { topology: null }),
   without('no active tasks', { activeTasks: null }),
   without('standby tasks', { standbyTasks: [{ subtopologyId: '0', partitions: [0] }] }),
-  without('offsets of tasks', { taskOffsets: [] }),
   beat('invalid epoch', () => ({ memberEpoch: -3 })),
   beat('away', () => ({ memberEpoch: -2 })),
   changed('a regular expression', () => ({ sourceTopicRegex: ['a.*'] })),
@@ -129,7 +132,10 @@ export const streamsGroups: Step[] = [
     groupId: program(memory),
     topics: [{ name: topic(memory), partitions: [{ partitionIndex: 0 }] }],
   })),
-  beat('the program is to end', () => ({ memberEpoch: 4, shutdownApplication: true })),
+  setting('streams.rack.aware.assignment.tags', 'zone,rack'),
+  setting('streams.task.offset.interval.ms', '20000'),
+  beat('a missing client tag', () => ({ memberEpoch: 4 })),
+  beat('the program is to end', () => ({ memberEpoch: 5, shutdownApplication: true })),
   beat('leave', () => ({ memberEpoch: -1 })),
   describe('an empty group', (memory) => [program(memory)]),
   about('delete', 'DeleteGroups', (memory) => ({ groupsNames: [program(memory)] })),
