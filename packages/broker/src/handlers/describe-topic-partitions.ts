@@ -29,9 +29,8 @@ export const describeTopicPartitions = defineApi<
     const { topics } = services.metadata.image;
     const cursor = request.cursor;
     const response = newDescribeTopicPartitionsResponse();
-    // As in Kafka, unknown topics do not count towards the partition limit. The broker's limit bounds them.
-    const maxUnknown = Math.min(request.topics.length, services.settings.maxRequestPartitionSizeLimit);
-    let unknown = 0;
+    // As in Kafka, unknown topics do not count towards the request's limit. They count towards the broker's.
+    let capacity = services.settings.maxRequestPartitionSizeLimit;
     let room = Math.max(
       1,
       Math.min(request.responsePartitionLimit, services.settings.maxRequestPartitionSizeLimit),
@@ -39,7 +38,7 @@ export const describeTopicPartitions = defineApi<
     const names = await firstNames(
       request.topics.length === 0 ? topics.keys() : request.topics.values().map(({ name }) => name),
       cursor?.topicName ?? '',
-      room + maxUnknown + 1,
+      Math.min(room + request.topics.length, capacity) + 1,
       () => services.turns.pause(connection),
     );
     for (const name of names) {
@@ -57,13 +56,15 @@ export const describeTopicPartitions = defineApi<
             ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             : ErrorCode.INVALID_TOPIC_EXCEPTION;
         response.topics.push(newDescribeTopicPartitionsResponseTopic({ name, errorCode }));
-        if (++unknown > maxUnknown) room -= 1;
+        capacity -= 1;
+        room = Math.min(room, capacity);
         continue;
       }
       const first = cursor !== null && cursor.topicName === name ? Math.max(0, cursor.partitionIndex) : 0;
       const end = Math.min(topic.partitions.length, first + room);
       response.topics.push(describe(services, topic, first, end));
       room -= Math.max(0, end - first);
+      capacity -= Math.max(0, end - first);
       if (end < topic.partitions.length) {
         response.nextCursor = newDescribeTopicPartitionsResponseCursor({
           topicName: name,

@@ -7,17 +7,18 @@ import {
   type StreamsGroupTopologyDescriptionUpdateRequest as Request,
   type StreamsGroupTopologyDescriptionUpdateResponse as Response,
 } from '@moldau/protocol/generated/streams-group-topology-description-update.ts';
-import { STREAMS_VERSION } from '../image/features.ts';
 import { streamsGroupTopologyDescriptionUpdate as guard } from './access/streams-guards.ts';
+import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
 
 export const streamsGroupTopologyDescriptionUpdate = defineApi<Request, Response>({
   request: streamsGroupTopologyDescriptionUpdateRequest,
   response: streamsGroupTopologyDescriptionUpdateResponse,
   guard,
-  handle({ groups, metadata, settings }, _context, request) {
+  handle(services, _context, request) {
+    const { groups, settings } = services;
     const errorCode = ErrorCode.UNSUPPORTED_VERSION;
-    if (!metadata.image.features.has(STREAMS_VERSION)) return newResponse({ errorCode });
+    if (!isGroupProtocolEnabled(services, 'streams')) return newResponse({ errorCode });
     if (!settings.streams.storesDescriptions)
       return newResponse({
         errorCode,

@@ -17,6 +17,7 @@ export const DEAD_LETTER_GRANTOR = 'moldau.deadletterqueue.grantor';
 
 /** The broker's setting that a group's falls back to: `group.` before the name, where there is one. */
 export function groupSynonym(name: string): string | undefined {
+  if (name === 'streams.assignor.name') return 'group.streams.assignors';
   return BROKER_SETTINGS.has(`group.${name}`) ? `group.${name}` : undefined;
 }
 

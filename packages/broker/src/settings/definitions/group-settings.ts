@@ -17,6 +17,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     default: 'true',
     honoured: false,
     dynamic: 'cluster-wide',
+    internal: true,
     documentation: 'Ignored: Moldau has no assignor threads.',
   },
   {
@@ -70,6 +71,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     default: 'true',
     honoured: false,
     dynamic: 'cluster-wide',
+    internal: true,
     documentation: 'Ignored: Moldau has no assignor threads.',
   },
   {
@@ -177,6 +179,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     default: 'true',
     honoured: false,
     dynamic: 'cluster-wide',
+    internal: true,
     documentation: 'Ignored: Moldau has no assignor threads.',
   },
   {
