@@ -10,7 +10,7 @@ import { test } from 'node:test';
 import type { PageNews } from './page-news.ts';
 import type { ShopEvent } from './shop-event.ts';
 
-void test('a purchase comes to the page with the numbers', async () => {
+void test('a purchase reaches the dashboard, after posts that are not shop events', async () => {
   const data = mkdtempSync(join(tmpdir(), 'moldau-shop-'));
   const program = [join(import.meta.dirname, 'main.ts'), '--port', '0', '--visitors', '0', '--data', data];
   const shop = spawn(process.execPath, program, { stdio: ['ignore', 'pipe', 'inherit'] });
@@ -25,6 +25,13 @@ void test('a purchase comes to the page with the numbers', async () => {
       source: 'direct',
       at: new Date().toISOString(),
     };
+    for (const body of [
+      '{}',
+      '[{"visitor":{"a":1}},{"visitor":7}]',
+      '{"visitor":"you","__proto__":{"step":"pay"},"":1}',
+      JSON.stringify({ ...event, amount: 1e308 }),
+    ])
+      assert.equal((await fetch(collector, { method: 'POST', body })).status, 204, body);
     const answer = await fetch(collector, { method: 'POST', body: JSON.stringify(event) });
     assert.equal(answer.status, 204);
     assert.deepEqual(await firstSellers(page), [{ product: 'cup', sold: 1, money: 18_000 }]);

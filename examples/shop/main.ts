@@ -9,13 +9,13 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { connect, json, type Kafka, string, topic } from '@moldau/client';
+import { bytes, connect, json, type Kafka, nullable, string, topic } from '@moldau/client';
 import { runConnectors, type RunningConnectors } from '@moldau/connect';
 import { startBroker } from './own-broker.ts';
 import type { PageNews } from './page-news.ts';
 import { PageServer } from './page-server.ts';
 import { askSearch } from './search-numbers.ts';
-import { PRICES, type ShopEvent } from './shop-event.ts';
+import { parseEvent, PRICES, type ShopEvent } from './shop-event.ts';
 import { MINUTES, ShopNumbers } from './shop-numbers.ts';
 import { visit, visitorsAt } from './traffic.ts';
 
@@ -36,6 +36,8 @@ const MINUTE_MS = 60_000;
 const NEWS_MS = 250;
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 const clicks = topic('clicks', { key: string(), value: json<ShopEvent>() });
+/** Anyone can post to the collector, so the reader must accept any key and value, and validate them itself. */
+const rawClicks = topic('clicks', { key: nullable(bytes()), value: nullable(bytes()) });
 
 const own = values.brokers === undefined ? await startBroker(join(values.data, 'broker')) : undefined;
 const kafka = connect({ brokers: values.brokers?.split(',') ?? [own!.address] });
@@ -59,7 +61,7 @@ say(`The archive:         ${values.hdfs ?? join(values.data, 'archive')}\n\nCtrl
 
 const numbers = new ShopNumbers();
 const reader = kafka.consumer({
-  assign: Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: clicks, partition })),
+  assign: Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: rawClicks, partition })),
   from: { time: Date.now() - MINUTES * MINUTE_MS },
 });
 if (values.search === undefined) void count();
@@ -72,7 +74,12 @@ process.once('SIGINT', () => void end());
 process.once('SIGTERM', () => void end());
 
 function connectorSettings(): Record<string, Record<string, unknown>> {
-  const archive = { topics: 'clicks', 'partitioner.class': 'hourly', 'rotate.interval.ms': 20_000 };
+  const archive = {
+    topics: 'clicks',
+    'partitioner.class': 'hourly',
+    'rotate.interval.ms': 20_000,
+    'errors.tolerance': 'all',
+  };
   return {
     collect: {
       'connector.class': 'http',
@@ -111,7 +118,7 @@ function connectorSettings(): Record<string, Record<string, unknown>> {
 }
 
 async function count(): Promise<void> {
-  for await (const { value } of reader) numbers.add(value, Date.now());
+  for await (const { value } of reader) numbers.add(parseEvent(value), Date.now());
 }
 
 /** One after the other: a search engine that is slow is not asked more and more. */

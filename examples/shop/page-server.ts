@@ -30,7 +30,7 @@ export class PageServer {
       'echarts.esm.min.mjs',
     );
     this.server = createServer(({ url = '/' }, response) => {
-      const page = PAGES[url];
+      const page = Object.hasOwn(PAGES, url) ? PAGES[url] : undefined;
       if (page !== undefined) {
         const [file, type] = page;
         const text = readFileSync(join(FOLDER, file), 'utf8');

@@ -19,14 +19,29 @@ export interface ShopEvent {
 export const SOURCES = ['search', 'social', 'direct', 'newsletter', 'ads'] as const;
 export type Source = (typeof SOURCES)[number];
 
+/** The highest plausible payment, in won. It keeps sums finite. */
+const MAX_AMOUNT = 1e9;
+
+/** Anyone can post to the collector, so every field is checked. */
 export function isShopEvent(value: unknown): value is ShopEvent {
   const { step, visitor, product, amount, source, at } = (value ?? {}) as Partial<ShopEvent>;
   return (
     STEPS.includes(step!) &&
     SOURCES.includes(source!) &&
-    [visitor, product, at].every((each) => typeof each === 'string') &&
-    Number.isFinite(amount)
+    [visitor, product, at].every((each) => typeof each === 'string' && each.length <= 100) &&
+    typeof amount === 'number' &&
+    amount >= 0 &&
+    amount <= MAX_AMOUNT
   );
+}
+
+/** Returns undefined if the record's value is not JSON. */
+export function parseEvent(value: Uint8Array | null): unknown {
+  try {
+    return JSON.parse(new TextDecoder().decode(value ?? undefined));
+  } catch {
+    return undefined;
+  }
 }
 
 /** Names and pictures are in the page. Prices in won. */

@@ -3,7 +3,7 @@
 import * as echarts from 'echarts';
 import type { PageNews } from '../page-news.ts';
 import type { Step } from '../shop-event.ts';
-import { isDark, language, pictureOf, prepare, type Product, shortWon, won, WORDS } from './words.ts';
+import { isDark, language, pictureOf, prepare, isProduct, shortWon, won, WORDS } from './words.ts';
 
 const charts = {
   clicks: echarts.init(document.querySelector<HTMLElement>('#clicks')),
@@ -47,7 +47,7 @@ function drawLists(view: PageNews['view']): void {
     .join('');
   const sellers = view.sellers.slice(0, 5).map(({ product, sold, money }) => {
     // Whoever sends events names the products.
-    const name = words.names[product as Product] ?? new Option(product).innerHTML;
+    const name = isProduct(product) ? words.names[product] : new Option(product).innerHTML;
     return `<li>${pictureOf(product)}<span>${name}<br><small>${words.sold(count(sold))}</small></span><b>${won(money)}</b></li>`;
   });
   element('sellers').innerHTML = sellers.length === 0 ? `<li>${words.none}</li>` : sellers.join('');

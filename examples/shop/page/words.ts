@@ -137,8 +137,13 @@ const PICTURES: Readonly<Record<Product, readonly [outline: string, glaze: strin
   ],
 };
 
+/** Product names come from posted events, so one may be `constructor`. */
+export function isProduct(name: string): name is Product {
+  return Object.hasOwn(PICTURES, name);
+}
+
 export function pictureOf(product: string): string {
-  const [outline, glaze] = PICTURES[product as Product] ?? PICTURES.moonjar;
+  const [outline, glaze] = PICTURES[isProduct(product) ? product : 'moonjar'];
   return `<svg viewBox="0 0 64 64" aria-hidden="true"><path d="${outline}" fill="${glaze}"/></svg>`;
 }
 
