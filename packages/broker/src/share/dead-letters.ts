@@ -14,6 +14,7 @@ import {
   RECORD_BATCH_OVERHEAD,
 } from '@moldau/protocol/records/batch-header.ts';
 import { RecordError } from '@moldau/protocol/records/record-error.ts';
+import { MAX_RECORD_HEADERS } from '@moldau/protocol/records/record-headers.ts';
 import { RecordCursor } from '@moldau/protocol/records/record-reader.ts';
 import { BatchBuilder, type RecordHeader } from '@moldau/protocol/records/record-writer.ts';
 import type { Clock } from '@moldau/runtime';
@@ -123,7 +124,9 @@ export class DeadLetters {
       while (cursor.next()) {
         if (cursor.offset < from || cursor.offset > range.lastOffset) continue;
         if (letters.isFull) return cursor.offset;
-        letters.add(cursor.offset, cursor);
+        // The added context headers must not push the dead letter over the limit on headers.
+        const headers = cursor.headerCount > MAX_RECORD_HEADERS - 16 ? [] : cursor.headers;
+        letters.add(cursor.offset, { key: cursor.key, value: cursor.value, headers });
       }
       return end;
     });

@@ -6,7 +6,8 @@ import { Option, type Command } from 'commander';
 import type { ConsumerRecord } from '@moldau/client';
 import { createAdmin, type Admin } from '@moldau/client/admin/admin.ts';
 import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
-import { notFound, usageFailure } from '../command/command-failure.ts';
+import { MAX_RECORD_HEADERS } from '@moldau/protocol/records/record-headers.ts';
+import { CommandFailure, notFound, usageFailure } from '../command/command-failure.ts';
 import { clientCommand, runs, type CommandContext } from '../command/client-command.ts';
 import { EXIT, type ExitCode } from '../command/exit-code.ts';
 import { otherName } from '../command/other-name.ts';
@@ -212,6 +213,15 @@ function recordBytes(record: ConsumerRecord<string, Uint8Array | null, Uint8Arra
     timestamp,
     key,
     value,
-    headers: record.headers.size === 0 ? [] : [...record.headers],
+    // Decoded on use, so that a record with too many headers fails only the formats that print them.
+    get headers() {
+      if (record.headers.size > MAX_RECORD_HEADERS)
+        throw new CommandFailure(
+          EXIT.failed,
+          `The record at offset ${offset} of ${topic}-${partition} has ${record.headers.size} headers. The limit is ${MAX_RECORD_HEADERS}.`,
+          'Use an output format without headers, or start after this offset.',
+        );
+      return record.headers.size === 0 ? [] : [...record.headers];
+    },
   };
 }

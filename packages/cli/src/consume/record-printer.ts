@@ -4,6 +4,8 @@
 //   piped      value
 //   terminal   orders-0 @12  2026-11-24T10:00:00.000Z  o-1  value
 
+import { CommandFailure } from '../command/command-failure.ts';
+import { EXIT } from '../command/exit-code.ts';
 import type { Output } from '../output/output.ts';
 import { timeText } from '../output/number-text.ts';
 import { visible } from '../output/table.ts';
@@ -15,9 +17,35 @@ export type RecordPrinter = (record: RecordBytes) => Promise<void> | undefined;
 
 const LINE_END = Buffer.from('\n');
 const NOTHING = Buffer.alloc(0);
+/** Escaping can make a record six times as large, and a compressed batch can hold a record of 128 MiB. */
+const MAX_FORMATTED_BYTES = 32 * 1024 * 1024;
 
 /** @throws CommandFailure for a template that cannot be understood */
 export async function recordPrinter(output: Output, template: string | undefined): Promise<RecordPrinter> {
+  if (
+    template === undefined &&
+    output.format !== 'json' &&
+    output.format !== 'yaml' &&
+    !output.terminal.interactive
+  ) {
+    return (record) => {
+      void output.write(record.value ?? NOTHING);
+      return output.write(LINE_END);
+    };
+  }
+  const print = await formattingPrinter(output, template);
+  return (record) => {
+    const bytes = (record.key?.length ?? 0) + (record.value?.length ?? 0);
+    if (bytes <= MAX_FORMATTED_BYTES) return print(record);
+    throw new CommandFailure(
+      EXIT.failed,
+      `The record at offset ${record.offset} of ${record.topic}-${record.partition} has ${bytes} bytes. At most ${MAX_FORMATTED_BYTES} can be formatted.`,
+      'To get the raw value, redirect the output to a file and omit --format and --output.',
+    );
+  };
+}
+
+async function formattingPrinter(output: Output, template: string | undefined): Promise<RecordPrinter> {
   const { terminal } = output;
   if (template !== undefined) {
     const render = parseTemplate(template, terminal.interactive ? { clean: visible } : {});
@@ -27,12 +55,6 @@ export async function recordPrinter(output: Output, template: string | undefined
   if (output.format === 'yaml') {
     const { stringify } = await import('yaml');
     return (record) => output.write(`---\n${stringify(jsonRecord(record), { lineWidth: 0 })}`);
-  }
-  if (!terminal.interactive) {
-    return (record) => {
-      void output.write(record.value ?? NOTHING);
-      return output.write(LINE_END);
-    };
   }
   return (record) => {
     const place = terminal.style(

@@ -83,3 +83,17 @@ test('what cannot be understood is refused', () => {
     assert.throws(() => parseFilter(text), /The filter/, text);
   }
 });
+
+test('compares large ids by their digits and decimals by their value', () => {
+  const record = { ...RECORD, value: bytesOf('{"id":9007199254740993123,"price":10.0}') };
+  const filters = [
+    'json.id=9007199254740993123',
+    'json.id=9007199254740993124',
+    'json.price=10',
+    'json.id>1',
+  ];
+  assert.deepEqual(
+    filters.map((filter) => parseFilter(filter)(record)),
+    [true, false, true, true],
+  );
+});

@@ -7,7 +7,7 @@
 // A header that a record has several times holds if one of them does; != and !~ if none of them is it.
 
 import { usageFailure } from '../command/command-failure.ts';
-import { fieldAt, parsedValue } from './json-field.ts';
+import { approximate, fieldAt, parsedValue } from './json-field.ts';
 import { textOf, type RecordBytes } from './record-bytes.ts';
 
 export type Filter = (record: RecordBytes) => boolean;
@@ -53,9 +53,10 @@ function fieldOf(subject: string): (record: RecordBytes) => Field {
     const path = subject.slice('json.'.length).trim();
     return (record) => {
       const value = fieldAt(parsedValue(record.value), path);
-      return value === undefined || typeof value === 'string' || typeof value === 'number'
-        ? value
-        : JSON.stringify(value);
+      const number = approximate(value);
+      // A larger number is compared by its digits, because neighbouring ids round to the same double.
+      if (typeof number === 'number' && Math.abs(number) <= Number.MAX_SAFE_INTEGER) return number;
+      return value === undefined || typeof value === 'string' ? value : JSON.stringify(value);
     };
   }
   if (subject === 'key' || subject === 'value') {

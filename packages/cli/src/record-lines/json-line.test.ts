@@ -82,3 +82,9 @@ describe('lines that people write', () => {
     }
   });
 });
+
+test('keeps the digits of the numbers in a nested value, and rejects one that is nested too deeply', () => {
+  const value = '{"id":9007199254740993123,"price":10.0,"rate":1.12345678901234567890}';
+  assert.deepEqual(parseJsonLine(`{"value":${value}}`).value, bytesOf(value));
+  assert.throws(() => parseJsonLine(`{"value":${'['.repeat(50_000)}${']'.repeat(50_000)}}`), LineError);
+});

@@ -9,6 +9,7 @@
 // Must stay true: what was written and is read again has the same bytes, whatever they are. Only for reading: a value (or key) may be any
 // other JSON, which is sent as its JSON text; headers may be an object; an offset is ignored.
 
+import { approximate, parseExactJson } from './json-field.ts';
 import { bytesOf, textOf, type HeaderBytes, type RecordBytes, type RecordInput } from './record-bytes.ts';
 
 /** A JSON value that stands for bytes. */
@@ -56,11 +57,11 @@ export function parseJsonLine(line: string): RecordInput {
   let json: unknown;
   try {
     // Files of Windows programs may begin with a byte order mark.
-    json = JSON.parse(line.startsWith('\uFEFF') ? line.slice(1) : line);
+    json = parseExactJson(line.startsWith('\uFEFF') ? line.slice(1) : line);
   } catch (error) {
     throw new LineError(`it is no JSON: ${(error as Error).message}`);
   }
-  if (typeof json !== 'object' || json === null || Array.isArray(json)) {
+  if (typeof approximate(json) !== 'object' || json === null || Array.isArray(json)) {
     throw new LineError('it is no JSON object such as {"key":"a","value":"b"}');
   }
   const fields = json as Record<string, unknown>;
@@ -75,8 +76,8 @@ export function parseJsonLine(line: string): RecordInput {
     throw new LineError('"topic" is no string');
   return {
     topic: fields.topic,
-    partition: wholeNumber(fields.partition, 'partition'),
-    timestamp: timestampOf(fields.timestamp),
+    partition: wholeNumber(approximate(fields.partition), 'partition'),
+    timestamp: timestampOf(approximate(fields.timestamp)),
     key: parseBytes(fields.key, 'key'),
     value: parseBytes(fields.value, 'value'),
     headers: parseHeaders(fields.headers),
@@ -118,7 +119,7 @@ function decodeBase64(text: string, name: string): Uint8Array {
 
 function parseHeaders(value: unknown): readonly HeaderBytes[] {
   if (value === undefined || value === null) return [];
-  if (typeof value !== 'object')
+  if (typeof approximate(value) !== 'object')
     throw new LineError('"headers" is neither an object nor a list of [name, value]');
   if (!Array.isArray(value)) {
     return Object.entries(value as Record<string, unknown>).map(

@@ -26,6 +26,9 @@ export interface JsonOptions {
  *
  * A schema that changes values (a date out of text) is fine as long as JSON writes its output in the form that it reads.
  * A schema whose validation is asynchronous is refused.
+ *
+ * Reading fails for a document with more than 1,000,000 values or 1,000 levels of nesting, because a small compressed
+ * batch could otherwise exhaust the heap. Use a custom serde for such documents.
  */
 export function json<T = unknown>(): Serde<T>;
 export function json<S extends StandardSchema>(schema: S, options?: JsonOptions): Serde<SchemaOutput<S>>;
@@ -41,7 +44,7 @@ export function json(schema?: StandardSchema, options: JsonOptions = {}): Serde<
     name: `json (${schema['~standard'].vendor})`,
     serialize: (value) => {
       const text = stringify(value);
-      if (checkSends) validated(schema, JSON.parse(text));
+      if (checkSends) validated(schema, parseText(text));
       return Buffer.from(text, 'utf8');
     },
     deserialize: (bytes) => validated(schema, parse(bytes)),
@@ -62,5 +65,38 @@ function stringify(value: unknown): string {
 
 function parse(bytes: Uint8Array | null): unknown {
   const present = presentBytes(bytes);
-  return JSON.parse(decodeUtf8(present, 0, present.length));
+  return parseText(decodeUtf8(present, 0, present.length));
+}
+
+function parseText(text: string): unknown {
+  checkJsonLimits(text);
+  return JSON.parse(text);
+}
+
+const MAX_VALUES = 1_000_000;
+const MAX_DEPTH = 1000;
+
+/** @throws RangeError if parsing the text would exceed MAX_VALUES or MAX_DEPTH */
+export function checkJsonLimits(text: string): void {
+  // Every value and every level takes at least two characters, so ordinary records need no scan.
+  if (text.length <= 2 * MAX_DEPTH) return;
+  if (text.length <= 2 * MAX_VALUES && count(text, '[') + count(text, '{') <= MAX_DEPTH) return;
+  let [depth, values, inString] = [0, 0, false];
+  for (let index = 0; index < text.length; index++) {
+    const character = text[index];
+    if (character === '"') inString = !inString;
+    else if (inString) index += character === '\\' ? 1 : 0;
+    else if (character === ']' || character === '}') depth--;
+    else if (character === '[' || character === '{' || character === ',') {
+      if (++values > MAX_VALUES) throw new RangeError(`the JSON document has more than ${MAX_VALUES} values`);
+      if (character !== ',' && ++depth > MAX_DEPTH)
+        throw new RangeError(`the JSON document is nested more than ${MAX_DEPTH} levels deep`);
+    }
+  }
+}
+
+function count(text: string, character: string): number {
+  let found = 0;
+  for (let at = text.indexOf(character); at >= 0; at = text.indexOf(character, at + 1)) found++;
+  return found;
 }

@@ -173,3 +173,12 @@ describe('json with a schema', () => {
     assert.throws(() => json({ parse: () => 1 } as never), /Standard Schema v1/);
   });
 });
+
+test('json rejects a document with too many values or levels, but not brackets inside strings', () => {
+  const parse = (text: string): unknown => json().deserialize(Buffer.from(text));
+  const nested = (depth: number): string => `${'['.repeat(depth)}${']'.repeat(depth)}`;
+  assert.doesNotThrow(() => parse(nested(1000)));
+  assert.throws(() => parse(nested(1001)), /nested more than 1000 levels/);
+  assert.throws(() => parse(`[${'0,'.repeat(1_000_000)}0]`), /more than 1000000 values/);
+  assert.equal(parse(JSON.stringify(`"${'['.repeat(5000)}`)), `"${'['.repeat(5000)}`);
+});

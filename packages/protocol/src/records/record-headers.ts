@@ -1,12 +1,24 @@
 // The headers of one record, for those who read them later than the record: `RecordCursor` hands out their bytes, which it has checked.
 // The layout is drawn in `record-writer.ts`.
 
+import { RecordError } from './record-error.ts';
 import type { RecordHeader } from './record-writer.ts';
+
+/**
+ * Maximum number of headers in one record. The format has no limit, but a header takes 2 bytes before compression
+ * and more than 100 after decoding, so a batch of a few kilobytes could exhaust the heap of every consumer.
+ */
+export const MAX_RECORD_HEADERS = 65_536;
 
 const decoder = new TextDecoder();
 
-/** The `count` headers in `bytes`, as `RecordCursor.headerBytes` gave them; values are views of `bytes`. */
+/**
+ * Decodes the `count` headers in `RecordCursor.headerBytes`. The values are views of `bytes`.
+ * @throws RecordError if `count` exceeds MAX_RECORD_HEADERS
+ */
 export function readRecordHeaders(bytes: Uint8Array, count: number): RecordHeader[] {
+  if (count > MAX_RECORD_HEADERS)
+    throw new RecordError(`the record has ${count} headers, and the limit is ${MAX_RECORD_HEADERS}`);
   const headers: RecordHeader[] = [];
   let at = 0;
   const size = (): number => {

@@ -156,6 +156,11 @@ export class RecordCursor {
     return this.#bytes.subarray(this.#recordAt, this.#recordEnd);
   }
 
+  /** The length of `raw`. */
+  get sizeInBytes(): number {
+    return this.#recordEnd - this.#recordAt;
+  }
+
   /** Of `raw`, what follows the timestamp: offset delta, key, value, headers. */
   get rawBehindTimestamp(): Uint8Array {
     return this.#bytes.subarray(this.#behindTimestamp, this.#recordEnd);

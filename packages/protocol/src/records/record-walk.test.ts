@@ -184,3 +184,22 @@ describe('the walk over records', () => {
     assert.deepEqual(broken, ['0 too-old']);
   });
 });
+
+describe('the limits on headers', () => {
+  const withHeaders = (count: number): NewRecord => ({
+    value: null,
+    headers: Array.from({ length: count }, () => ({ key: '', value: null })),
+  });
+  const accepts = (list: readonly NewRecord[]): boolean => walk(buildBatch({ records: list })) !== undefined;
+  const full = withHeaders(65_536);
+
+  it('rejects a record with more than 65,536 headers', () => {
+    assert.deepEqual([accepts([full]), accepts([withHeaders(65_537)])], [true, false]);
+  });
+
+  it('rejects a batch with more than 1,048,576 headers, not counting records that have few', () => {
+    const sixteen = Array.from({ length: 16 }, () => full);
+    assert.equal(accepts([...sixteen, withHeaders(63)]), true);
+    assert.equal(accepts([...sixteen, withHeaders(64)]), false);
+  });
+});

@@ -10,6 +10,7 @@
 // 0, 1, 2 ... behind the base offset. The memory taken does not depend on the bytes.
 import { NO_TIMESTAMP, batchBaseTimestamp, batchRecordCount } from './batch-header.ts';
 import { RecordError } from './record-error.ts';
+import { MAX_RECORD_HEADERS } from './record-headers.ts';
 
 /** What may be wrong with a record that is one. */
 export type RecordRefusal = 'no-key' | 'too-old' | 'too-new';
@@ -40,6 +41,11 @@ const HEADER_COUNT = 6;
 const HEADER_KEY = 7;
 const HEADER_VALUE = 8;
 const NOTHING = 9;
+
+/** A record with fewer headers than this does not count towards MAX_BATCH_HEADERS, and may take the fast path. */
+const MANY_HEADERS = 64;
+/** Maximum total number of headers in the records of one batch that have MANY_HEADERS or more. */
+const MAX_BATCH_HEADERS = 1_048_576;
 
 const LOWEST_INT32 = -(2 ** 31);
 /** Longest encodings of int32 and int64, in bytes. */
@@ -73,6 +79,7 @@ export class RecordWalk {
   #maxTimestamp = NO_TIMESTAMP;
   /** Records that have been walked over. */
   #read = 0;
+  #batchHeaders = 0;
 
   // Of the record in which the last piece ended.
   #next = SIZE;
@@ -272,6 +279,11 @@ export class RecordWalk {
         // A header takes 2 bytes at least.
         if (value < 0 || value * 2 > this.#left)
           throw this.#error(`it has ${value} headers in ${this.#left} bytes`);
+        if (value > MAX_RECORD_HEADERS)
+          throw this.#error(`it has ${value} headers, and the limit is ${MAX_RECORD_HEADERS}`);
+        if (value >= MANY_HEADERS) this.#batchHeaders += value;
+        if (this.#batchHeaders > MAX_BATCH_HEADERS)
+          throw this.#error(`the batch has more than ${MAX_BATCH_HEADERS} headers; send smaller batches`);
         this.#headers = value;
         this.#next = value === 0 ? NOTHING : HEADER_KEY;
         return;

@@ -50,3 +50,13 @@ test('a record without headers', () => {
   assert.equal(NO_HEADERS.size, 0);
   assert.deepEqual([...NO_HEADERS], []);
 });
+
+test('reports the size of an oversized header list, but does not decode it', () => {
+  const many = (count: number): LazyHeaders =>
+    headersOf(Array.from({ length: count }, () => ['a', 'b'] as const));
+  const long = many(200);
+  assert.deepEqual([[...long].length, long.text('a')], [200, 'b']);
+  const oversized = many(65_537);
+  assert.equal(oversized.size, 65_537);
+  assert.throws(() => oversized.get('a'), { code: 'DESERIALIZATION_FAILED', message: /65537 headers/ });
+});

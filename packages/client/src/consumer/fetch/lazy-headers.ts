@@ -1,11 +1,16 @@
-// The headers of a record that was read, decoded when somebody looks at them: most records' headers are never looked at.
+// The headers of a fetched record, decoded on first use. Most applications never read most headers.
 //
-// Must stay true: the bytes come from a RecordCursor, which has checked them, so that decoding cannot fail; once decoded, the fetched batch
-// is not kept alive by them.
+// Invariants:
+// - A RecordCursor has checked the bytes. Decoding fails only if there are more than MAX_RECORD_HEADERS.
+// - After first use, the headers do not keep the fetched batch alive.
+// - Only short lists stay decoded, because a decoded header takes about a hundred times the memory of an empty one.
 
-import { readRecordHeaders } from '@moldau/protocol/records/index.ts';
+import { MAX_RECORD_HEADERS, readRecordHeaders } from '@moldau/protocol/records/index.ts';
 
+import { CLIENT_CODES, KafkaError } from '../../errors/kafka-error.ts';
 import type { Headers } from '../../record.ts';
+
+const MAX_CACHED_HEADERS = 128;
 
 type Pair = readonly [name: string, value: Uint8Array | null];
 
@@ -50,12 +55,17 @@ export class LazyHeaders implements Headers {
   }
 
   #decoded(): readonly Pair[] {
-    if (this.#pairs === undefined) {
-      const copy = this.#bytes!.slice();
-      this.#pairs = readRecordHeaders(copy, this.size).map(({ key, value }) => [key, value] as const);
-      this.#bytes = undefined;
-    }
-    return this.#pairs;
+    if (this.#pairs !== undefined) return this.#pairs;
+    if (this.size > MAX_RECORD_HEADERS)
+      throw new KafkaError(CLIENT_CODES.DESERIALIZATION_FAILED, {
+        message: `The record has ${this.size} headers, and the client decodes at most ${MAX_RECORD_HEADERS}`,
+        hint: 'Check headers.size before reading the headers.',
+      });
+    const copy = this.#bytes!.slice();
+    const pairs = readRecordHeaders(copy, this.size).map(({ key, value }) => [key, value] as const);
+    if (this.size <= MAX_CACHED_HEADERS) [this.#pairs, this.#bytes] = [pairs, undefined];
+    else this.#bytes = copy;
+    return pairs;
   }
 }
 

@@ -201,3 +201,11 @@ test('property: every record once, in order, whatever the batches, the codecs an
     }),
   );
 });
+
+test('one read deserializes about 4 MiB, and the next one continues after it', () => {
+  const bench = new Bench();
+  const records = Array.from({ length: 6 }, () => ({ value: new Uint8Array(1_048_576) }));
+  bench.add([buildBatch({ baseOffset: 0, records }), batch(6, 1)]);
+  assert.equal(bench.buffer.read(1000)?.records.length, 4);
+  assert.deepEqual(bench.drain(), [4, 5, 6]);
+});

@@ -31,6 +31,9 @@ import type { ByteBudget, Frame } from './byte-budget.ts';
 import { FetchedRecord } from './fetched-record.ts';
 import { LazyHeaders, NO_HEADERS } from './lazy-headers.ts';
 
+/** A read ends after this many record bytes, because deserializing can multiply their size by twenty. */
+const MAX_READ_BYTES = 4 * 1024 * 1024;
+
 export interface RecordSerdes {
   readonly key: Serde<unknown>;
   readonly value: Serde<unknown>;
@@ -184,12 +187,14 @@ export class PartitionBuffer {
     const records: FetchedRecord[] = [];
     let highWatermark = this.#parts[Math.min(this.#reading, this.#parts.length - 1)]?.highWatermark ?? -1;
     let leaderEpoch = this.#cursorEpoch;
+    let bytesLeft = MAX_READ_BYTES;
+    const isFull = (): boolean => records.length >= max || bytesLeft <= 0;
     try {
-      while (this.#cursor !== undefined || this.#open(records.length < max)) {
-        if (records.length >= max) break;
+      while (this.#cursor !== undefined || this.#open(!isFull())) {
+        if (isFull()) break;
         leaderEpoch = this.#cursorEpoch;
         highWatermark = this.#parts[this.#reading]?.highWatermark ?? highWatermark;
-        this.#fill(this.#cursor!, records, max);
+        bytesLeft = this.#fill(this.#cursor!, records, max, bytesLeft);
       }
     } catch (error) {
       this.#failure = this.#asFailure(error);
@@ -235,7 +240,8 @@ export class PartitionBuffer {
     return { ...whole, records, nextOffset: this.#position };
   }
 
-  #fill(cursor: RecordCursor, records: FetchedRecord[], max: number): void {
+  /** Returns what is left of `bytesLeft`. */
+  #fill(cursor: RecordCursor, records: FetchedRecord[], max: number, bytesLeft: number): number {
     const { topic, partition, serdes } = this.#options;
     const epoch = this.#cursorEpoch;
     const position = this.#position;
@@ -258,13 +264,15 @@ export class PartitionBuffer {
       const headers =
         cursor.headerCount === 0 ? NO_HEADERS : new LazyHeaders(cursor.headerBytes, cursor.headerCount);
       records.push(new FetchedRecord(topic, partition, offset, cursor.timestamp, key, value, headers, epoch));
-      if (records.length === max) {
+      bytesLeft -= cursor.sizeInBytes;
+      if (records.length === max || bytesLeft <= 0) {
         this.#position = offset + 1;
         if (offset + 1 >= this.#cursorNext) this.#endBatch();
-        return;
+        return bytesLeft;
       }
     }
     this.#endBatch();
+    return bytesLeft;
   }
 
   #rawRecord(cursor: RecordCursor, leaderEpoch: number): RawRecord {

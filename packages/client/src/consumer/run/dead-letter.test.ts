@@ -14,7 +14,7 @@ const record: RawRecord = {
   leaderEpoch: 3,
   key: new Uint8Array([1]),
   value: null,
-  headers: [['trace', new Uint8Array([9])]] as unknown as Headers,
+  headers: Object.assign([['trace', new Uint8Array([9])]], { size: 1 }) as unknown as Headers,
 };
 
 function named(headers: unknown): Record<string, unknown> {
@@ -71,4 +71,11 @@ test('plain leaves the headers as they were', () => {
     group: undefined,
   });
   assert.deepEqual(sent.headers, [['trace', new Uint8Array([9])]]);
+});
+
+test('drops the headers of a record that has too many to copy, and says so', () => {
+  const crowded = { ...record, headers: { size: 70_000 } as Headers };
+  const failure = { error: new Error('x'), attempts: 1, group: undefined };
+  const sent = deadLetterRecord(deadLetter('dlt', { plain: true }), crowded, failure);
+  assert.deepEqual(sent.headers, [['moldau.dlt.dropped.headers', '70000']]);
 });

@@ -20,6 +20,7 @@
 //
 // Must stay true: the record counts as done only behind the acknowledgement of its dead letter.
 
+import { MAX_RECORD_HEADERS } from '@moldau/protocol/records/index.ts';
 import type { HeadersToSend, HeaderValue, RecordToSend, StoredRecord } from '../../record.ts';
 import type { RawRecord } from '../record-source.ts';
 
@@ -66,6 +67,8 @@ export function deadLetter(
 /** A message of an error, in characters; what is longer is cut. */
 const MAX_MESSAGE = 1_000;
 const MAX_STACK = 4_000;
+/** Leaves space for the added headers, so that the dead letter itself is not rejected. */
+const MAX_COPIED_HEADERS = MAX_RECORD_HEADERS - 1024;
 
 /** What is sent for `record`. */
 export function deadLetterRecord(
@@ -73,7 +76,10 @@ export function deadLetterRecord(
   record: RawRecord,
   failure: ProcessingFailure,
 ): RecordToSend<Uint8Array | null, Uint8Array | null> {
-  const headers: (readonly [string, HeaderValue])[] = [...record.headers];
+  const headers: (readonly [string, HeaderValue])[] =
+    record.headers.size <= MAX_COPIED_HEADERS
+      ? [...record.headers]
+      : [['moldau.dlt.dropped.headers', String(record.headers.size)]];
   if (letter.plain !== true) headers.push(...failureHeaders(record, failure));
   if (letter.headers !== undefined) headers.push(...pairs(letter.headers(record, failure)));
   return { key: record.key, value: record.value, headers };
