@@ -140,6 +140,8 @@ export interface SourceRecord {
 }
 
 export interface OpenedSource<S extends Settings> extends Opened<S> {
+  /** The local paths that a worker lets its connectors use. Undefined allows every path. */
+  readonly allowedPaths: readonly string[] | undefined;
   /** Aborted when it is to end. */
   readonly signal: AbortSignal;
   /** How far it has come, kept where whoever runs it next finds it. Reads a topic when it is called first. */

@@ -4,13 +4,14 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { trustedAccess } from './connector-access.ts';
 import { planConnectors } from './planned-connectors.ts';
 import type { GivenSettings, SettingsError } from './settings/check-settings.ts';
 
 type Planned = Awaited<ReturnType<typeof planConnectors>>[number];
 
 async function plan(settings: GivenSettings): Promise<Planned> {
-  const [planned] = await planConnectors({ shop: settings }, { environment: {} });
+  const [planned] = await planConnectors({ shop: settings }, { access: trustedAccess({}) });
   return planned!;
 }
 

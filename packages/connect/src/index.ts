@@ -61,6 +61,7 @@ export {
   type FieldSchema,
 } from './data/schema.ts';
 export { valueKey } from './data/value-key.ts';
+export type { Allowlists } from './connector-access.ts';
 export { loadConnector } from './known-connectors.ts';
 export { serveConnectors, type ServedConnectors, type ServeOptions } from './serve-connectors.ts';
 export type { SourceOffsets, SourcePlace } from './source/source-offsets.ts';
@@ -71,11 +72,13 @@ export {
   flag,
   list,
   optional,
+  readablePath,
   secret,
   text,
   url,
   urls,
   whole,
+  writablePath,
   type Setting,
   type Settings,
   type SettingsOf,

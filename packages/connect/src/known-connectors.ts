@@ -1,6 +1,6 @@
 // Which connectors there are, and how they are named: ours by one word or by the class of a well-known connector that does the same, one's own by the path of its module.
 
-import { pathToFileURL } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { ConnectorDefinition } from './connector.ts';
 import { files } from './connectors/files.ts';
 import { hdfs } from './connectors/hdfs/hdfs.ts';
@@ -59,6 +59,13 @@ export function knownConnector(
 /** Whether it is a name that others have for this connector: its settings were written for Kafka Connect then. */
 export function hasOtherName({ otherNames = [] }: ConnectorDefinition, name: unknown): boolean {
   return typeof name === 'string' && otherNames.some((other) => isAlias(name, other));
+}
+
+/** Returns the file of the plugin that `connector.class` names, or undefined if the class is not a path. */
+export function pluginPath(name: unknown, directory: string): string | undefined {
+  const url =
+    typeof name === 'string' && isPath(name) ? URL.parse(name, pathToFileURL(`${directory}/`).href) : null;
+  return url?.protocol === 'file:' && url.host === '' ? fileURLToPath(url) : undefined;
 }
 
 function isPath(name: string): boolean {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defineSink } from './connector.ts';
+import { trustedAccess } from './connector-access.ts';
 import { planConnectors } from './planned-connectors.ts';
 import { shownSettings, SettingsError, type GivenSettings } from './settings/check-settings.ts';
 import { optional, secret, text, url, whole } from './settings/setting.ts';
@@ -19,7 +20,8 @@ const hook = defineSink({
 const plan = (
   connectors: Readonly<Record<string, GivenSettings>>,
   environment = {},
-): ReturnType<typeof planConnectors> => planConnectors(connectors, { folder: '.', environment, own: [hook] });
+): ReturnType<typeof planConnectors> =>
+  planConnectors(connectors, { folder: '.', access: trustedAccess(environment), own: [hook] });
 
 async function problems(connectors: Readonly<Record<string, GivenSettings>>): Promise<readonly string[]> {
   try {

@@ -1,10 +1,17 @@
 // A configuration, checked as a whole: which connectors it names, with typed settings. Nothing has been connected or read by then.
 
-import { directoryProvider, envProvider, fileProvider } from '@moldau/primitives/config-providers.ts';
+import { hasPlaceholder } from '@moldau/primitives/config-providers.ts';
+import { type ConnectorAccess, pathProblems } from './connector-access.ts';
 import type { ConnectorDefinition, SinkDefinition, SourceDefinition } from './connector.ts';
 import { findConnector, hasOtherName } from './known-connectors.ts';
 import { outsideConversion, planConversion, type PlannedConversion } from './plan-conversion.ts';
-import { checkSettings, type GivenSettings, SettingsError } from './settings/check-settings.ts';
+import {
+  checkSettings,
+  type GivenSettings,
+  HIDDEN,
+  SettingsError,
+  settingText,
+} from './settings/check-settings.ts';
 import type { Settings, SettingsOf } from './settings/setting.ts';
 import {
   SINK_SETTINGS,
@@ -20,6 +27,8 @@ interface Planned {
   /** Settings that are passed over, as sentences. */
   readonly passedOver: readonly string[];
   readonly conversion: PlannedConversion;
+  /** The paths that the connector may use. Undefined allows every path. */
+  readonly allowedPaths: readonly string[] | undefined;
 }
 
 export interface PlannedSink extends Planned {
@@ -39,7 +48,7 @@ export interface PlannedSource extends Planned {
 export interface PlanOptions {
   /** For paths of one's own connectors. Without it they cannot be named by path. */
   readonly folder?: string;
-  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly access: ConnectorAccess;
   /** Connectors of one's own, beside ours. */
   readonly own?: readonly ConnectorDefinition[];
 }
@@ -54,10 +63,49 @@ export async function planConnectors(
   for (const [name, settings] of Object.entries(given)) {
     const definition = await findConnector(settings['connector.class'], options.folder, options.own);
     if (typeof definition === 'string') problems.push(`${name}: ${definition}`);
-    else planned.push(planOne(name, definition, settings, options.environment, problems));
+    else {
+      const plan = (access: ConnectorAccess, found: string[]): PlannedSink | PlannedSource =>
+        planOne(name, definition, settings, access, found);
+      const found: string[] = [];
+      planned.push(plan(options.access, found));
+      problems.push(...withoutResolvedValues(found, name, settings, options.access, plan));
+    }
   }
   if (problems.length > 0) throw new SettingsError(problems);
   return planned;
+}
+
+/**
+ * Replaces each message that depends on the value of a placeholder. Searching messages for the value is not enough,
+ * because a check may quote it split, trimmed or escaped. So the config is planned again with every placeholder
+ * masked, and only the messages that both plans produce are kept.
+ */
+function withoutResolvedValues(
+  problems: readonly string[],
+  connector: string,
+  settings: GivenSettings,
+  access: ConnectorAccess,
+  plan: (access: ConnectorAccess, problems: string[]) => unknown,
+): readonly string[] {
+  const names = Object.keys(settings).filter((name) => hasPlaceholder(settingText(settings[name]) ?? ''));
+  if (!access.hidesResolvedValues || problems.length === 0 || names.length === 0) return problems;
+  const providers = new Map(
+    access.providers.entries().map(([name, provider]) => {
+      const masked = (reference: string): string => (provider(reference), HIDDEN);
+      return [name, masked] as const;
+    }),
+  );
+  const safe: string[] = [];
+  plan({ ...access, providers }, safe);
+  const hidden = problems.map((problem) => {
+    if (safe.includes(problem)) return problem;
+    const name = Object.keys(settings).find((each) => problem.startsWith(`${connector}: "${each}"`));
+    return (
+      `${connector}: "${name ?? names[0]}" is not valid. The reason is hidden because it could reveal the value of ` +
+      'a placeholder. To see it, run "moldau connect run --check" on the worker\'s machine.'
+    );
+  });
+  return [...new Set(hidden)];
 }
 
 /** All that a connector can be told. */
@@ -69,7 +117,7 @@ function planOne(
   name: string,
   definition: ConnectorDefinition,
   told: GivenSettings,
-  environment: PlanOptions['environment'],
+  access: ConnectorAccess,
   problems: string[],
 ): PlannedSink | PlannedSource {
   const sink = definition.kind === 'sink';
@@ -83,12 +131,7 @@ function planOne(
   const passOver = hasOtherName(definition, given['connector.class'])
     ? (what: string) => void passedOver.push(what)
     : undefined;
-  const providers = new Map([
-    ['env', envProvider(environment)],
-    ['file', fileProvider()],
-    ['directory', directoryProvider()],
-  ]);
-  const options = { of: name, providers, withoutEffect, passOver };
+  const options = { of: name, providers: access.providers, withoutEffect, passOver };
   const all = checkSettings(settingsOf(definition), outsideConversion(given), options, problems);
   const common = all as SinkSettings | PlannedSource['common'];
   const conversion = planConversion(common, given, options, problems);
@@ -96,10 +139,19 @@ function planOne(
     const more = [
       ...(sink ? sinkProblems(all as SinkSettings) : []),
       ...(definition.check?.(all, given) ?? []),
+      ...pathProblems(definition, all, given, access),
     ];
     problems.push(...more.map((problem) => `${name}: ${problem}`));
   }
-  return { kind: definition.kind, name, definition, common, settings: all, conversion, passedOver } as
-    | PlannedSink
-    | PlannedSource;
+  const { allowedPaths } = access;
+  return {
+    kind: definition.kind,
+    name,
+    definition,
+    common,
+    settings: all,
+    conversion,
+    passedOver,
+    allowedPaths,
+  } as PlannedSink | PlannedSource;
 }

@@ -6,6 +6,8 @@
 
 import { connect, type ConnectOptions, type Kafka, type Producer } from '@moldau/client';
 import type { ConnectorDefinition } from './connector.ts';
+import { trustedAccess } from './connector-access.ts';
+import { pluginPath } from './known-connectors.ts';
 import { planConnectors, type PlannedSink, type PlannedSource } from './planned-connectors.ts';
 import { type ConnectorStatus, openConnector, type RunningConnector } from './running-connector.ts';
 import type { GivenSettings } from './settings/check-settings.ts';
@@ -41,7 +43,10 @@ export async function checkConnectors(options: Omit<RunOptions, 'kafka'>): Promi
 
 function plan(options: Omit<RunOptions, 'kafka'>): ReturnType<typeof planConnectors> {
   const { folder = process.cwd(), environment = process.env, own = [] } = options;
-  return planConnectors(options.connectors, { folder, environment, own });
+  const plugins = Object.values(options.connectors).flatMap(
+    (config) => pluginPath(config['connector.class'], folder) ?? [],
+  );
+  return planConnectors(options.connectors, { folder, access: trustedAccess(environment, plugins), own });
 }
 
 /** @throws SettingsError (rejects) before anything is connected; what a connector throws when it is opened */

@@ -134,7 +134,7 @@ function describeFailure(error: unknown): string {
 }
 
 async function openSource(
-  { name, definition, common, settings, conversion }: PlannedSource,
+  { name, definition, common, settings, conversion, allowedPaths }: PlannedSource,
   { kafka, producer, offsets, tell }: Surroundings,
 ): Promise<RunningConnector> {
   const { clock, random } = kafka.cluster;
@@ -147,6 +147,7 @@ async function openSource(
     settings,
     clock,
     random,
+    allowedPaths,
     signal: ending.signal,
     offsets,
     tell: (message) => tell('info', message),

@@ -3,28 +3,39 @@
 //     await using worker = await serveConnectors({ kafka: { brokers: ['localhost:9092'] }, listen: { host: '127.0.0.1', port: 8083 } });
 
 import { once } from 'node:events';
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import { createServer } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import { hostname } from 'node:os';
 import { connect, type ConnectOptions, type Kafka } from '@moldau/client';
+import { limitConnections } from './connection-limit.ts';
+import { type Allowlists, type ConnectorAccess, workerAccess } from './connector-access.ts';
 import type { ConnectorDefinition } from './connector.ts';
 import { type Level, Loggers } from './rest/loggers.ts';
 import type { RestLogin } from './rest/rest-login.ts';
 import { RestServer } from './rest/rest-server.ts';
 import { routesOf } from './rest/routes.ts';
 import type { ConnectorNews } from './run-connectors.ts';
-import type { GivenSettings } from './settings/check-settings.ts';
+import { type GivenSettings, SettingsError } from './settings/check-settings.ts';
 import { ConnectWorker, type WorkerOptions } from './worker/worker.ts';
 
 export interface ServeOptions {
   /** How to reach the brokers, or a client that is there already and stays open. */
   readonly kafka: ConnectOptions | Kafka;
-  /** Port 0: any free one. Default 127.0.0.1:8083: whoever reaches it may read and write what this process may. */
+  /** Default 127.0.0.1:8083. Port 0 picks a free port. Any address but loopback requires `login`. */
   readonly listen?: { readonly host: string; readonly port: number };
   /** A certificate and its key, as PEM: it speaks HTTPS, as all workers of the group have to. */
   readonly tls?: { readonly cert: string; readonly key: string };
-  /** Who may ask; the same for all workers of the group. Default: everybody. */
+  /** Credentials for HTTP Basic authentication. All workers of a group need the same. Default: none. */
   readonly login?: RestLogin;
+  /** Permits a non-loopback listener without `login`, for example behind an authenticating proxy. Default false. */
+  readonly allowAnonymous?: boolean;
+  /** Names accepted in the Host header, besides IP addresses, localhost, the machine's name and `advertised`. */
+  readonly allowedHosts?: readonly string[];
+  /** The local paths, environment variables and secret files that connectors may use. Default: none. */
+  readonly allow?: Allowlists;
+  /** Files that `allow.paths` must not expose, such as plugins and private keys. */
+  readonly protectedPaths?: readonly string[];
   /** How other workers reach it, as host:port. Default: where it listens. */
   readonly advertised?: string;
   /** Default `connect-cluster`. */
@@ -54,25 +65,41 @@ export interface ServedConnectors extends AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** More are closed at once: each may hold a request of 1 MiB. */
-const MOST_CONNECTIONS = 256;
+/** Each connection may hold a request of 1 MiB. */
+const MAX_CONNECTIONS = 256;
 /** ms for a whole request to come. */
 const REQUEST_MS = 30_000;
+const LOOPBACK = /^(?:(?:::ffff:)?127\.|::1$)/;
 const DEFAULT_LISTEN = { host: '127.0.0.1', port: 8083 };
 
-/** Resolves when it answers. @throws why it cannot listen, reach the brokers or use its topics */
+/**
+ * Starts a worker, and resolves when its REST API is ready.
+ * @throws SettingsError for unsafe options, or the error that kept it from listening or using its topics
+ */
 export async function serveConnectors(options: ServeOptions): Promise<ServedConnectors> {
+  const protectedPaths = [...(options.protectedPaths ?? []), process.execPath, ...process.argv.slice(1, 2)];
+  const access = workerAccess(options.environment ?? process.env, options.allow ?? {}, protectedPaths);
   const limits = { requestTimeout: REQUEST_MS, headersTimeout: REQUEST_MS };
   const { tls, login } = options;
   const server = tls === undefined ? createServer(limits) : createSecureServer({ ...limits, ...tls });
-  server.maxConnections = MOST_CONNECTIONS;
-  const answers = (handle: (request: IncomingMessage, response: ServerResponse) => unknown): unknown =>
-    server.removeAllListeners('request').on('request', handle);
-  answers((_, response) => response.writeHead(503, { 'retry-after': '1' }).end());
+  limitConnections(server, MAX_CONNECTIONS);
+  let rest: RestServer | undefined;
+  server.on('request', (request, response) => {
+    if (rest === undefined) response.writeHead(503, { 'retry-after': '1' }).end();
+    else void rest.handle(request, response);
+  });
   const { host, port } = options.listen ?? DEFAULT_LISTEN;
   server.listen(port, host);
   await once(server, 'listening');
-  const address = `${host.includes(':') ? `[${host}]` : host}:${(server.address() as AddressInfo).port}`;
+  const bound = server.address() as AddressInfo;
+  if (!LOOPBACK.test(bound.address) && login === undefined && options.allowAnonymous !== true) {
+    server.close().closeAllConnections();
+    throw new SettingsError([
+      `The REST API would listen on ${host} without authentication. Set credentials with --rest-login-file, ` +
+        'or pass --allow-anonymous if something else restricts access to it.',
+    ]);
+  }
+  const address = `${host.includes(':') ? `[${host}]` : host}:${bound.port}`;
   const ownClient = !('cluster' in options.kafka);
   const kafka = 'cluster' in options.kafka ? options.kafka : connect(options.kafka);
   const close = async (): Promise<void> => {
@@ -82,16 +109,14 @@ export async function serveConnectors(options: ServeOptions): Promise<ServedConn
   };
   try {
     const loggers = new Loggers();
-    const worker = await ConnectWorker.open(
-      workerOptions(options, kafka, options.advertised ?? address, loggers),
-    );
+    const advertised = options.advertised ?? address;
+    const worker = await ConnectWorker.open(workerOptions(options, kafka, advertised, loggers, access));
     const { clusterId } = await kafka.admin.cluster.describe();
-    const rest = new RestServer(worker, routesOf(worker, loggers, clusterId), {
-      host,
+    rest = new RestServer(worker, routesOf(worker, loggers, clusterId), {
+      allowedHosts: [host, hostname(), advertised, ...(options.allowedHosts ?? [])],
       scheme: tls === undefined ? 'http' : 'https',
       login,
     });
-    answers((request, response) => rest.handle(request, response));
     const end = async (): Promise<void> => {
       try {
         await worker.close();
@@ -107,7 +132,13 @@ export async function serveConnectors(options: ServeOptions): Promise<ServedConn
   }
 }
 
-function workerOptions(options: ServeOptions, kafka: Kafka, worker: string, loggers: Loggers): WorkerOptions {
+function workerOptions(
+  options: ServeOptions,
+  kafka: Kafka,
+  worker: string,
+  loggers: Loggers,
+  access: ConnectorAccess,
+): WorkerOptions {
   const { topics, tell } = options;
   const { clock } = kafka.cluster;
   return {
@@ -119,7 +150,7 @@ function workerOptions(options: ServeOptions, kafka: Kafka, worker: string, logg
     sessionTimeout: options.sessionTimeout ?? 10_000,
     own: options.own ?? [],
     converters: options.converters ?? {},
-    environment: options.environment ?? process.env,
+    access,
     tell: (connector, level, message) => {
       if (loggers.allows(connector, level)) tell?.({ level, connector, message });
     },

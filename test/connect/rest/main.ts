@@ -117,6 +117,7 @@ async function run(): Promise<number> {
     await using moldau = await serveConnectors({
       kafka: { brokers: own.brokers },
       listen: { host: '127.0.0.1', port: 0 },
+      allow: { paths: [folder] },
     });
     const theirs = { address: `127.0.0.1:${port}`, file: join(folder, 'kafka.txt') };
     await started(theirs, () => failure);

@@ -38,7 +38,8 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'brokers log-dirs': ['moldau brokers log-dirs -o json'],
   'brokers quorum': ['moldau brokers quorum'],
   'connect serve': [
-    'moldau connect serve --listen 0.0.0.0:8083 --advertised worker-1.example:8083 --brokers kafka.example:9092',
+    'moldau connect serve --allow-path /srv/archive --brokers kafka.example:9092',
+    'moldau connect serve --listen 0.0.0.0:8083 --advertised worker-1.example:8083 --rest-login-file rest.txt',
   ],
   'connect apply': ['moldau connect apply shop.yaml'],
   'connect status': ['moldau connect status', 'moldau connect status archive -o json'],

@@ -21,6 +21,11 @@ interface ServeOptions {
   readonly replicationFactor?: number;
   readonly converter?: Readonly<Record<string, string>>;
   readonly plugin?: readonly string[];
+  readonly allowAnonymous?: boolean;
+  readonly allowHost?: readonly string[];
+  readonly allowPath?: readonly string[];
+  readonly allowEnv?: readonly string[];
+  readonly allowSecretPath?: readonly string[];
 }
 
 export function addConnectServe(parent: Command): void {
@@ -28,13 +33,26 @@ export function addConnectServe(parent: Command): void {
     .description("Run a worker until Ctrl-C: connectors come and go over Kafka Connect's REST interface.")
     .option(
       '--listen <host:port>',
-      'where the REST interface answers: whoever reaches it may do what this process may',
+      'address of the REST API; any address but loopback requires --rest-login-file',
       parseAddress,
       { host: '127.0.0.1', port: 8083 },
     )
     .option('--rest-cert <file>', 'it speaks HTTPS, with this certificate (PEM)')
     .option('--rest-key <file>', 'and this key')
     .option('--rest-login-file <file>', 'it asks for the log-in that is in this file, as user:password')
+    .option('--allow-anonymous', 'permit a non-loopback listener without authentication')
+    .option('--allow-host <name>', 'another name to accept in the Host header; may be repeated', gather)
+    .option(
+      '--allow-path <path>',
+      'a directory or file that connectors may read and write; may be repeated',
+      gather,
+    )
+    .option('--allow-env <regex>', 'environment variables that ${env:NAME} may read; may be repeated', gather)
+    .option(
+      '--allow-secret-path <path>',
+      'a directory or file that ${file:...} and ${directory:...} may read; may be repeated',
+      gather,
+    )
     .option('--advertised <host:port>', 'how the other workers reach it (default: where it listens)')
     .option('--group <name>', 'workers of one group share their connectors', 'connect-cluster')
     .option('--topics <prefix>', 'how the names of its three topics begin: PREFIX-configs, …', 'connect')
@@ -51,7 +69,7 @@ export function addConnectServe(parent: Command): void {
     .option('--plugin <file>', 'a module with a connector of your own; may be repeated', gather)
     .action(
       runs<ServeOptions>(async (context, options) => {
-        const { serveConnectors, loadConnector } = await import('@moldau/connect');
+        const { serveConnectors, loadConnector, SettingsError } = await import('@moldau/connect');
         const own = await Promise.all(
           (options.plugin ?? []).map(async (file) => {
             const found = await loadConnector(resolve(file), process.cwd());
@@ -73,9 +91,21 @@ export function addConnectServe(parent: Command): void {
           group: options.group,
           topics: { configs: `${topics}-configs`, offsets: `${topics}-offsets`, states: `${topics}-status` },
           own,
+          allowAnonymous: options.allowAnonymous === true,
+          allowedHosts: options.allowHost ?? [],
+          allow: {
+            paths: options.allowPath ?? [],
+            env: options.allowEnv ?? [],
+            secretPaths: options.allowSecretPath ?? [],
+          },
+          protectedPaths: [...(options.plugin ?? []), restKey, restLoginFile].filter(
+            (path) => path !== undefined,
+          ),
           converters: options.converter ?? {},
           tell: ({ connector, message }) =>
             context.note(connector === '' ? message : `${connector}: ${message}`),
+        }).catch((error: unknown) => {
+          throw error instanceof SettingsError ? usageFailure(error.message) : error;
         });
         context.note(`READY ${restCert === undefined ? 'http' : 'https'}://${worker.address}`);
         await Promise.race([worker.ended, aborted(context.signal)]);

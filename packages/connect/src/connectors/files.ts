@@ -12,13 +12,13 @@ import {
 } from '../archive/archive-settings.ts';
 import { FolderStore } from '../archive/folder-store.ts';
 import { defineSink } from '../connector.ts';
-import { text } from '../settings/setting.ts';
+import { text, writablePath } from '../settings/setting.ts';
 
 export const files = defineSink({
   name: 'files',
   knowsOffsets: true,
   doc: 'keeps records in files of a folder, each exactly once',
-  settings: { folder: text('where the files lie'), ...ARCHIVE_SETTINGS },
+  settings: { folder: writablePath(text('the directory that holds the files')), ...ARCHIVE_SETTINGS },
   withoutEffect: ARCHIVE_WITHOUT_EFFECT,
   check: archiveProblems,
   batchSize: (settings) => Math.min(1000, settings['flush.size']),

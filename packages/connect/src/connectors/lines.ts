@@ -2,13 +2,13 @@
 
 import { appendFile } from 'node:fs/promises';
 import { defineSink } from '../connector.ts';
-import { text } from '../settings/setting.ts';
+import { text, writablePath } from '../settings/setting.ts';
 
 export const lines = defineSink({
   name: 'lines',
   doc: 'each value as a line at the end of a file; after a crash some lines may be there twice, which `files` avoids',
   otherNames: ['org.apache.kafka.connect.file.FileStreamSinkConnector'],
-  settings: { file: text('the file, which is made if it is missing') },
+  settings: { file: writablePath(text('the file, which is created if it is missing')) },
   open: ({ settings }) => ({
     async write(records) {
       const values = records.map(({ value }) => (typeof value === 'string' ? value : JSON.stringify(value)));

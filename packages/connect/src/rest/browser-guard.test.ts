@@ -3,27 +3,20 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { test } from 'node:test';
 import { browserProblem } from './browser-guard.ts';
 
-const HERE = '127.0.0.1:8083';
-const asked = (
-  method: string,
-  headers: IncomingHttpHeaders,
-  listen = '127.0.0.1',
-  advertised = HERE,
-): boolean => browserProblem(method, headers, listen, advertised) === undefined;
+const accepts = (method: string, headers: IncomingHttpHeaders): boolean =>
+  browserProblem(method, headers, ['0.0.0.0', 'shop.example:80', 'connect']) === undefined;
 
-void test('a page whose name leads to this machine is not answered', () => {
-  assert(!asked('GET', { host: 'evil.example:8083' }));
-  assert(!asked('GET', { host: 'localhost.evil.example' }));
-  for (const host of ['127.0.0.1:8083', 'localhost:8083', '[::1]:8083', 'LOCALHOST'])
-    assert(asked('GET', { host }), host);
-  assert(asked('GET', {}));
-  assert(asked('GET', { host: 'shop.example:80' }, '127.0.0.1', 'shop.example:80'));
-  assert(asked('GET', { host: 'connect:8083' }, '0.0.0.0'), 'who listens for others has names of all kinds');
+void test('rejects a Host header that is not a name of the worker', () => {
+  for (const host of ['evil.example:8083', 'localhost.evil.example', '127.evil.example', 'connect.evil'])
+    assert(!accepts('GET', { host }), host);
+  for (const host of ['127.0.0.1:8083', 'localhost:8083', '[::1]:8083', 'LOCALHOST', 'Shop.example.:443'])
+    assert(accepts('GET', { host }), host);
+  assert(accepts('GET', {}));
 });
 
-void test('a page of somebody else restarts nothing; programs and own pages do', () => {
+void test('rejects a cross-site POST that needs no preflight', () => {
   const host = 'connect:8083';
-  const post = (headers: IncomingHttpHeaders): boolean => asked('POST', { host, ...headers }, '0.0.0.0');
+  const post = (headers: IncomingHttpHeaders): boolean => accepts('POST', { host, ...headers });
   assert(!post({ origin: 'http://evil.example' }));
   assert(!post({ origin: 'null', 'sec-fetch-site': 'cross-site' }));
   assert(!post({ origin: 'http://evil.example', 'content-type': 'text/plain' }));

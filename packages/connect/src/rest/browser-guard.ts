@@ -1,40 +1,47 @@
-// Who reaches the REST interface may do what the process may; pages that somebody has open in a browser beside it may not. They try two ways:
+// Rejects REST requests that a hostile web page makes through the browser of someone who can reach the worker.
 //
-//     a POST that no browser asks about first               it has no body, or one that is not declared as JSON
-//     a name of their own that leads to this machine        then the browser takes the worker for theirs, and lets them do everything
+//     cross-site request forgery   a POST that needs no CORS preflight, because it does not declare a JSON body
+//     DNS rebinding                the page's own host name resolves to the worker, so the browser allows everything
 //
-// Must stay true: programs are not asked for anything, since they say no Origin; a worker on its own machine answers to names that can only mean that machine.
+// Invariants: the Host header is checked on every listener. A client that sends no Origin header is not a browser,
+// and needs only a valid Host.
 
 import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
 
-const LOCAL = /^(?:127\.|::1$|localhost$)/;
-
-/** Of `host:port`, without the brackets of IPv6. */
-const nameIn = (address: string): string => address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');
+/** Returns the lower-case host of `host:port`, without IPv6 brackets or a trailing dot. */
+function hostName(address: string): string {
+  if (isIP(address) !== 0) return address;
+  return address
+    .replace(/:\d+$/, '')
+    .replace(/^\[(.*)\]$|\.$/, '$1')
+    .toLowerCase();
+}
 
 /**
- * Why a worker does not do what is asked; undefined: it does.
- * @param listen on which address it listens
- * @param advertised how others reach it, as host:port
+ * Returns the reason to reject the request, or undefined to accept it.
+ * @param allowedHosts the worker's names. IP addresses and `localhost` are always accepted, because they cannot
+ *   be rebound.
  */
 export function browserProblem(
   method: string,
   headers: IncomingHttpHeaders,
-  listen: string,
-  advertised: string,
+  allowedHosts: readonly string[],
 ): string | undefined {
-  const name = nameIn(headers.host ?? '').toLowerCase();
-  const isOwn =
-    isIP(name) !== 0 || /(?:^|\.)localhost$/.test(name) || name === nameIn(advertised).toLowerCase();
-  if (LOCAL.test(listen) && !isOwn && name !== '')
-    return `This worker is for its own machine, and is asked as "${name}". If that is right, start it with --advertised ${headers.host}.`;
+  const name = hostName(headers.host ?? '');
+  const isAllowed =
+    name === '' ||
+    isIP(name) !== 0 ||
+    /(?:^|\.)localhost$/.test(name) ||
+    allowedHosts.some((allowed) => hostName(allowed) === name);
+  if (!isAllowed)
+    return `The Host header "${name}" is not a name of this worker. If it should be, start the worker with --allow-host ${name}.`;
   const { origin } = headers;
-  const isForeign =
+  const isCrossSite =
     method === 'POST' &&
     origin !== undefined &&
     headers['sec-fetch-site'] !== 'same-origin' &&
     URL.parse(origin)?.host !== headers.host &&
     !/^application\/json\b/.test(headers['content-type'] ?? '');
-  return isForeign ? `A page of ${origin} has to say content-type: application/json.` : undefined;
+  return isCrossSite ? `A request from ${origin} must have content-type: application/json.` : undefined;
 }

@@ -4,6 +4,7 @@
 
 import { textOf } from '../json-value.ts';
 import { type GivenSettings, HIDDEN, settingText } from '../settings/check-settings.ts';
+import { changedDestination } from '../settings/stored-secrets.ts';
 import {
   type ConnectorConfig,
   configRecord,
@@ -17,6 +18,7 @@ import type { ConnectWorker } from '../worker/worker.ts';
 import type { ConnectorPlugins } from './connector-plugins.ts';
 import type { ConnectorViews } from './connector-views.ts';
 import { RestError } from './rest-error.ts';
+import { shownConfig } from '../shown-config.ts';
 
 export interface PutOptions {
   /** Whether there may be one of that name. */
@@ -44,7 +46,7 @@ export class ConnectorChanges {
         `Connector name configuration (${textOf(named)}) doesn't match connector name in the URL (${name})`,
       );
     const before = this.#worker.connectors.get(name);
-    const config = withSecrets({ ...given, name }, before?.config);
+    const config = withStoredSecrets({ ...given, name }, before?.config);
     const problems = await this.#plugins.problems(name, config);
     if (problems.length > 0)
       throw new RestError(
@@ -60,7 +62,8 @@ export class ConnectorChanges {
 
   /** null takes a setting away. @throws RestError */
   async patch(name: string, changes: GivenSettings): Promise<void> {
-    const { config } = this.#views.connector(name);
+    // The hidden form marks the stored secrets, so that put() can check where they would be sent.
+    const config = shownConfig(this.#views.connector(name).config, this.#worker.options.own);
     const patched = Object.entries({ ...config, ...changes }).filter(([, value]) => value !== null);
     await this.put(name, Object.fromEntries(patched), { replace: true });
   }
@@ -94,13 +97,19 @@ export class ConnectorChanges {
   }
 }
 
-function withSecrets(given: GivenSettings, stored: ConnectorConfig = {}): GivenSettings {
-  return Object.fromEntries(
-    Object.entries(given).map(([name, value]) => [
-      name,
-      value === HIDDEN && Object.hasOwn(stored, name) ? stored[name] : value,
-    ]),
-  );
+/** Replaces each `********` with the stored value. @throws RestError if the secret would go somewhere new */
+function withStoredSecrets(given: GivenSettings, stored: ConnectorConfig = {}): GivenSettings {
+  const kept = Object.keys(stored).filter((name) => given[name] === HIDDEN);
+  const config = { ...given, ...Object.fromEntries(kept.map((name) => [name, stored[name]])) };
+  for (const secret of kept) {
+    const changed = changedDestination(secret, stored, config);
+    if (changed !== undefined)
+      throw new RestError(
+        400,
+        `The request changes "${changed}", so the stored value of "${secret}" cannot be kept. Send "${secret}" again, or remove it.`,
+      );
+  }
+  return config;
 }
 
 /** They have been checked. */

@@ -10,7 +10,7 @@ import type { ConnectWorker } from '../worker/worker.ts';
 import { KAFKA_VERSION } from './kafka-version.ts';
 import { OTHER_PLUGINS, otherPlugin } from './other-plugins.ts';
 import { RestError } from './rest-error.ts';
-import { shownConfig } from './shown-config.ts';
+import { shownConfig } from '../shown-config.ts';
 
 const GROUP = 'Common';
 

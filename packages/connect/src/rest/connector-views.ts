@@ -6,7 +6,7 @@ import type { StoredState } from '../worker/stored-states.ts';
 import type { ConnectWorker } from '../worker/worker.ts';
 import { KAFKA_VERSION } from './kafka-version.ts';
 import { RestError } from './rest-error.ts';
-import { shownConfig } from './shown-config.ts';
+import { shownConfig } from '../shown-config.ts';
 
 export class ConnectorViews {
   readonly #worker: ConnectWorker;

@@ -24,8 +24,8 @@ interface Found {
 }
 
 export interface RestPlace {
-  /** On which address. */
-  readonly host: string;
+  /** The names that a request's Host header may have. */
+  readonly allowedHosts: readonly string[];
   /** Of all workers. */
   readonly scheme: 'http' | 'https';
   /** The one user of all workers; undefined: everybody. */
@@ -51,9 +51,9 @@ export class RestServer {
 
   async #answer(request: IncomingMessage): Promise<Answer> {
     const { method = 'GET', headers } = request;
-    const { host, login } = this.#place;
+    const { allowedHosts, login } = this.#place;
     if (login !== undefined) expectLogin(login, headers);
-    const problem = browserProblem(method, headers, host, this.#worker.options.worker);
+    const problem = browserProblem(method, headers, allowedHosts);
     if (problem !== undefined) throw new RestError(403, problem);
     const url = URL.parse(request.url ?? '/', 'http://worker');
     if (url === null) throw new RestError(404, 'HTTP 404 Not Found');

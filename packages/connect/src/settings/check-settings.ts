@@ -41,7 +41,7 @@ export function checkSettings<S extends Settings>(
   const say = (text: string): void => void problems.push(`${options.of}: ${text}`);
   const known = Object.keys(settings);
   for (const name of Object.keys(given)) {
-    if (name in settings || name in (options.withoutEffect ?? {})) continue;
+    if (Object.hasOwn(settings, name) || Object.hasOwn(options.withoutEffect ?? {}, name)) continue;
     const meant = closestName(name, known);
     const cure = meant === undefined ? `It has ${known.join(', ')}.` : `Is "${meant}" meant?`;
     if (settingText(given[name] ?? '') === undefined) say(`"${name}" is no single value.`);
@@ -112,8 +112,10 @@ export function shownSettings(settings: Settings, given: GivenSettings): Record<
   return Object.fromEntries(
     Object.entries(given).map(([name, value]) => {
       // What is not known may be a password with a letter missing.
-      const hidden = settings[name]?.secret ?? /password|secret|token|user\.info|key$/i.test(name);
-      return [name, hidden ? HIDDEN : (settingText(value) ?? '')];
+      const hidden =
+        settings[name]?.secret ?? /password|secret|token|credential|jaas|user\.info|key$/i.test(name);
+      const text = settingText(value) ?? '';
+      return [name, hidden || HAS_LOGIN.test(text) ? HIDDEN : text];
     }),
   );
 }

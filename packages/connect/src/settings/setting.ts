@@ -20,6 +20,8 @@ export interface Setting<T = unknown> {
   readonly optional: boolean;
   /** A password, a key: shown to nobody. */
   readonly secret: boolean;
+  /** Present if the value names files on this machine. See `readablePath` and `writablePath`. */
+  readonly localPaths?: { readonly writes: boolean; of(value: unknown): readonly string[] };
   /** undefined: this text is not of that kind. */
   readonly parse: (text: string) => T | undefined;
 }
@@ -129,6 +131,24 @@ function parseUrl(value: string): string | undefined {
 export function optional<T>(of: Setting<T>): Setting<T | undefined> {
   return { ...of, optional: true };
 }
+
+/**
+ * Marks a config whose value names local files that the connector reads. A worker checks them against its allowlist.
+ * @param paths extracts the paths from the value. Default: the value is a path or a list of paths.
+ */
+export function readablePath<T>(
+  of: Setting<T>,
+  paths: (value: T) => readonly string[] = asPaths,
+): Setting<T> {
+  return { ...of, localPaths: { writes: false, of: paths } };
+}
+
+/** Like `readablePath`, for a file or directory that the connector writes. It must not contain a plugin. */
+export function writablePath(of: Setting<string>): Setting<string> {
+  return { ...of, localPaths: { writes: true, of: asPaths } };
+}
+
+const asPaths = (value: unknown): readonly string[] => [value].flat().map(String);
 
 /** Shown to nobody. */
 export function secret<T>(of: Setting<T>): Setting<T> {

@@ -4,6 +4,7 @@ import type { TopicPartition } from '@moldau/client';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import type { GatheringTarget, PartitionWriter, Refuse, SinkRecord } from '../connector.ts';
+import { trustedAccess } from '../connector-access.ts';
 import { planConnectors } from '../planned-connectors.ts';
 import { gathering } from '../sink/direct-writer.ts';
 import type { GivenSettings } from '../settings/check-settings.ts';
@@ -18,7 +19,7 @@ export interface OpenSink extends GatheringTarget {
 /** @throws what is wrong with the settings, or what the connector throws (rejects) */
 export async function openSink(settings: GivenSettings): Promise<OpenSink> {
   const given = { sink: { topics: 'clicks', ...settings } };
-  const [planned] = await planConnectors(given, { folder: '.', environment: {} });
+  const [planned] = await planConnectors(given, { folder: '.', access: trustedAccess({}) });
   if (planned?.kind !== 'sink') throw new TypeError('it is no sink');
   const told: string[] = [];
   const { definition, settings: checked } = planned;

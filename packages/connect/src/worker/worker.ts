@@ -10,11 +10,14 @@
 import type { Kafka, Producer } from '@moldau/client';
 import type { Timer } from '@moldau/runtime';
 import type { ConnectorDefinition } from '../connector.ts';
+import type { ConnectorAccess } from '../connector-access.ts';
+import { shownConfig } from '../shown-config.ts';
+import { changedDestination } from '../settings/stored-secrets.ts';
 import { knownConnector } from '../known-connectors.ts';
 import { planConnectors, settingsOf } from '../planned-connectors.ts';
 import { openConnector, type RunningConnector, type Tell } from '../running-connector.ts';
 import { messageOf, pauseFor } from '../sink/patience.ts';
-import type { GivenSettings } from '../settings/check-settings.ts';
+import { type GivenSettings, HIDDEN } from '../settings/check-settings.ts';
 import { KeptOffsets } from '../source/source-offsets.ts';
 import { CompactedTopic, OFFSETS_TOPIC, type TakeRecord, type TopicEntry } from './compacted-topic.ts';
 import { type Leader, missingConfigs, missingStates, slotLoads } from './leader-duties.ts';
@@ -37,8 +40,7 @@ export interface WorkerOptions {
   readonly own: readonly ConnectorDefinition[];
   /** Converters of connectors that name none, as Kafka Connect's workers have them: `key.converter`, `value.converter` and what is below them. */
   readonly converters: GivenSettings;
-  /** For `${env:NAME}`. */
-  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly access: ConnectorAccess;
   /** `connector`: empty for the worker itself. */
   readonly tell: (connector: string, ...news: Parameters<Tell>) => void;
   readonly logLevel: (logger: string, level: string) => void;
@@ -310,15 +312,27 @@ export class ConnectWorker {
     name: string,
     config: GivenSettings,
   ): Promise<Awaited<ReturnType<typeof planConnectors>>[number]> {
-    const { environment, own, converters } = this.options;
+    const { access, own, converters } = this.options;
     const found = knownConnector(config['connector.class'], own);
     const known = typeof found === 'string' ? {} : settingsOf(found);
     const inherited = Object.entries(converters).filter(([setting]) => {
       const converter = /^(?:key|value)\.converter/.exec(setting)?.[0] ?? setting;
       return converter in known && !(converter in config);
     });
-    const whole = { ...Object.fromEntries(inherited), ...config };
-    const [planned] = await planConnectors({ [name]: whole }, { environment, own });
+    const defaults = Object.fromEntries(inherited);
+    const shown = shownConfig(defaults, own);
+    // A connector that names another schema registry does not inherit the worker's credentials.
+    const whole = {
+      ...Object.fromEntries(
+        inherited.filter(
+          ([setting]) =>
+            shown[setting] !== HIDDEN ||
+            changedDestination(setting, defaults, { ...defaults, ...config }) === undefined,
+        ),
+      ),
+      ...config,
+    };
+    const [planned] = await planConnectors({ [name]: whole }, { access, own });
     return planned!;
   }
 }

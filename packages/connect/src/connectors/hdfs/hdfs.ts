@@ -12,7 +12,7 @@ import {
   archiveProblems,
 } from '../../archive/archive-settings.ts';
 import { defineSink } from '../../connector.ts';
-import { optional, secret, text, url, whole } from '../../settings/setting.ts';
+import { optional, secret, text, url, whole, writablePath } from '../../settings/setting.ts';
 import { firstLook } from '../../sink/first-look.ts';
 import { basicLogin } from '../http-request.ts';
 import { WebHdfsStore } from './webhdfs-store.ts';
@@ -37,9 +37,11 @@ export const hdfs = defineSink({
     'connection.username': optional(text('who logs in at Knox')),
     'connection.password': optional(secret(text('and with which password'))),
     'topics.dir': text('the folder of the archive', { default: '/topics' }),
-    'staging.dir': text('a folder of this machine in which files grow', {
-      default: join(tmpdir(), 'moldau-connect'),
-    }),
+    'staging.dir': writablePath(
+      text('the local directory for files that are still being written', {
+        default: join(tmpdir(), 'moldau-connect'),
+      }),
+    ),
     'read.timeout.ms': whole('ms that an answer may take, one file included', { default: 120_000, min: 1 }),
     ...ARCHIVE_SETTINGS,
   },

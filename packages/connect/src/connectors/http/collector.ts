@@ -1,95 +1,120 @@
-// What a page sends, as records: the HTTP side of the source `http`.
+// The HTTP server of the `http` source. It turns the JSON body of a POST into records:
 //
-//     navigator.sendBeacon('/collect', JSON.stringify({ page: '/books' }))      one record, or an array of them
+//     navigator.sendBeacon('/collect', JSON.stringify({ page: '/books' }))      one record, or an array of records
 //
-//     204 stored      400 no JSON      413 too large, too many records      429 too many of this address      503 not stored: send it again
+//     204 stored                          400 not JSON, or not a valid record       413 too large
+//     429 this address sent too much      503 not stored, retry
 //
-// Anybody may be at the other end. Must stay true: 204 is said when all records of the request are stored; memory is bounded by `bodyBytes` and MOST_RECORDS, times
-// `requests`; whoever sends slowly, or says nothing, takes no place from others.
+// The clients are anonymous.
+//
+// Invariants:
+// - The status is 204 only if every record of the request is stored.
+// - Memory is bounded by `maxBodyBytes` times `maxRequests`.
+// - Idle connections and slow uploads give way to new ones.
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Clock } from '@moldau/runtime';
+import { limitConnections } from '../../connection-limit.ts';
+import { parseJsonBytes } from '../../data/json.ts';
+import { isPlainObject } from '../../data/schema.ts';
+import { recordFault } from '../../source/record-fault.ts';
 
 export interface CollectorOptions {
   readonly path: string;
-  /** Pages that may send, as `https://shop.example`; `*`: all. */
+  /** Origins that may read the response, such as `https://shop.example`. `*` allows all. */
   readonly origins: readonly string[];
-  readonly bodyBytes: number;
-  /** Requests at the same time, of all. */
-  readonly requests: number;
-  /** Requests of one address in a second. */
-  readonly rate: number;
-  /** The header in which a proxy tells the address: the last one in it, since what stands in front came from the client. */
+  readonly maxBodyBytes: number;
+  readonly maxConnections: number;
+  /** Concurrent requests of all clients together. */
+  readonly maxRequests: number;
+  /** Requests per second from one address. */
+  readonly maxRate: number;
+  /** The header in which a proxy reports the client's address. Only its last entry comes from the proxy. */
   readonly addressHeader: string | undefined;
   readonly clock: Clock;
-  readonly store: (values: readonly unknown[]) => Promise<void>;
+  readonly store: (values: readonly Readonly<Record<string, unknown>>[]) => Promise<void>;
 }
 
-/** In one request. Each takes far more in memory than the three bytes that it may have in JSON. */
-const MOST_RECORDS = 1000;
-/** For a whole request, however slowly it comes. */
-const REQUEST_MS = 10_000;
-/** Of all requests at the same time: what one address may have. */
-const SHARE_OF_ONE = 0.1;
+/** Per request. A record takes far more memory than the three bytes that it may have as JSON. */
+const MAX_RECORDS = 1000;
+/** Time for a whole request to arrive. */
+const REQUEST_TIMEOUT_MS = 10_000;
+/** The fraction of `maxRequests` that one address may use. */
+const MAX_FRACTION_PER_ADDRESS = 0.1;
 
 export function createCollector(options: CollectorOptions): Server {
-  const limiter = new RateLimiter(options.rate, options.clock);
-  const mostOfOne = Math.ceil(options.requests * SHARE_OF_ONE);
-  const byAddress = new Map<string, number>();
-  let working = 0;
-  const times = { requestTimeout: REQUEST_MS, headersTimeout: REQUEST_MS, connectionsCheckingInterval: 1000 };
-  return createServer(times, (request, response) => {
+  const limiter = new RateLimiter(options.maxRate, options.clock);
+  const maxPerAddress = Math.ceil(options.maxRequests * MAX_FRACTION_PER_ADDRESS);
+  const countByAddress = new Map<string, number>();
+  /** The address of each request in progress, oldest first. */
+  const active = new Map<IncomingMessage, string>();
+
+  const release = (request: IncomingMessage): void => {
+    const address = active.get(request);
+    if (address === undefined) return;
+    active.delete(request);
+    const count = countByAddress.get(address)! - 1;
+    if (count === 0) countByAddress.delete(address);
+    else countByAddress.set(address, count);
+  };
+
+  const admit = (request: IncomingMessage): 429 | 503 | undefined => {
+    const address = clientAddress(request, options.addressHeader);
+    if (!limiter.allows(address) || (countByAddress.get(address) ?? 0) >= maxPerAddress) return 429;
+    if (active.size >= options.maxRequests) {
+      const slow = active.keys().find(({ complete }) => !complete);
+      if (slow === undefined) return 503;
+      release(slow.destroy());
+    }
+    active.set(request, address);
+    countByAddress.set(address, (countByAddress.get(address) ?? 0) + 1);
+    return undefined;
+  };
+
+  const server = createServer({
+    requestTimeout: REQUEST_TIMEOUT_MS,
+    headersTimeout: REQUEST_TIMEOUT_MS,
+    connectionsCheckingInterval: 1000,
+  });
+  limitConnections(server, options.maxConnections);
+  return server.on('request', (request, response) => {
     allowOrigin(request, response, options.origins);
-    const refusal = refuse(request, options);
-    if (refusal !== undefined) return answer(request, response, refusal);
-    if (working >= options.requests) return answer(request, response, 503);
-    const address = addressOf(request, options.addressHeader);
-    const ofOne = byAddress.get(address) ?? 0;
-    if (!limiter.allows(address) || ofOne >= mostOfOne) return answer(request, response, 429);
-    working++;
-    byAddress.set(address, ofOne + 1);
-    collect(request, options)
-      .then((status) => answer(request, response, status))
-      .catch(() => answer(request, response, 503))
-      .finally(() => {
-        working--;
-        const left = (byAddress.get(address) ?? 1) - 1;
-        if (left === 0) byAddress.delete(address);
-        else byAddress.set(address, left);
-      });
+    const status = route(request, options.path) ?? admit(request);
+    if (status !== undefined) return respond(request, response, status);
+    void collect(request, options)
+      .catch((error: unknown) => FAULT_STATUS[recordFault(error) ?? 'ours'])
+      .then((result) => respond(request, response, result))
+      .finally(() => release(request));
   });
 }
 
-/** What is answered without reading the body. */
-function refuse({ method, url = '' }: IncomingMessage, options: CollectorOptions): number | undefined {
-  if (url.split('?')[0] !== options.path) return 404;
+const FAULT_STATUS = { invalid: 400, 'too-large': 413, ours: 503 } as const;
+
+/** Returns the status for a request that is not a POST to the collector's path. */
+function route({ method, url = '' }: IncomingMessage, path: string): number | undefined {
+  if (url.split('?')[0] !== path) return 404;
   if (method === 'OPTIONS') return 204;
   return method === 'POST' ? undefined : 405;
 }
 
-async function collect(request: IncomingMessage, { bodyBytes, store }: CollectorOptions): Promise<number> {
-  const parts: Buffer[] = [];
+async function collect(request: IncomingMessage, { maxBodyBytes, store }: CollectorOptions): Promise<number> {
+  const chunks: Buffer[] = [];
   let bytes = 0;
-  for await (const part of request as AsyncIterable<Buffer>) {
-    bytes += part.length;
-    if (bytes > bodyBytes) return 413;
-    parts.push(part);
+  for await (const chunk of request as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    if (bytes > maxBodyBytes) return 413;
+    chunks.push(chunk);
   }
-  let value: unknown;
-  try {
-    value = JSON.parse(Buffer.concat(parts).toString());
-  } catch {
-    return 400;
-  }
-  const values: readonly unknown[] = Array.isArray(value) ? value : [value];
-  if (values.length > MOST_RECORDS) return 413;
-  if (values.some((each) => typeof each !== 'object' || each === null)) return 400;
+  const body = parseJsonBytes(Buffer.concat(chunks));
+  const values: readonly unknown[] = Array.isArray(body) ? body : [body];
+  if (values.length > MAX_RECORDS) return 413;
+  if (!values.every(isPlainObject)) return 400;
   await store(values);
   return 204;
 }
 
-function answer(request: IncomingMessage, response: ServerResponse, status: number): void {
-  // A body that nobody reads would hold the connection.
+function respond(request: IncomingMessage, response: ServerResponse, status: number): void {
+  // An unread body would keep the connection busy.
   if (!request.complete) response.setHeader('connection', 'close');
   response.writeHead(status).end();
 }
@@ -99,27 +124,27 @@ function allowOrigin(request: IncomingMessage, response: ServerResponse, origins
   if (origin === undefined || !(origins.includes('*') || origins.includes(origin))) return;
   response.setHeader('access-control-allow-origin', origin);
   response.setHeader('vary', 'origin');
-  // sendBeacon always sends cookies, and asks whether it may.
+  // sendBeacon always includes cookies, so its preflight requires this header.
   response.setHeader('access-control-allow-credentials', 'true');
   response.setHeader('access-control-allow-headers', 'content-type');
   response.setHeader('access-control-max-age', '86400');
 }
 
-function addressOf(request: IncomingMessage, header: string | undefined): string {
-  const told = header === undefined ? undefined : request.headers[header.toLowerCase()];
-  const last = (Array.isArray(told) ? told.at(-1) : told)?.split(',').at(-1)?.trim();
+function clientAddress(request: IncomingMessage, header: string | undefined): string {
+  const forwarded = header === undefined ? undefined : request.headers[header.toLowerCase()];
+  const last = (Array.isArray(forwarded) ? forwarded.at(-1) : forwarded)?.split(',').at(-1)?.trim();
   return last ?? request.socket.remoteAddress ?? '';
 }
 
-/** Counts by the second: what it knows of addresses is forgotten with it. */
+/** Counts requests per address in fixed one-second windows. */
 class RateLimiter {
-  readonly #most: number;
+  readonly #maxRate: number;
   readonly #clock: Clock;
   #counts = new Map<string, number>();
   #second = -1;
 
-  constructor(most: number, clock: Clock) {
-    this.#most = most;
+  constructor(maxRate: number, clock: Clock) {
+    this.#maxRate = maxRate;
     this.#clock = clock;
   }
 
@@ -131,6 +156,6 @@ class RateLimiter {
     }
     const count = (this.#counts.get(address) ?? 0) + 1;
     this.#counts.set(address, count);
-    return count <= this.#most;
+    return count <= this.#maxRate;
   }
 }

@@ -81,3 +81,43 @@ void test('lets pages of the named origins send, and no address too much', async
   const statuses = await Promise.all([1, 2, 3, 4].map(async () => (await post(running, '{}')).status));
   assert.ok(statuses.includes(429));
 });
+
+void test('stores numbers and field names exactly as they were sent', async () => {
+  await using broker = await startBroker({ topics: { clicks: 1 } });
+  await using running = await collector(broker, { 'key.field': 'constructor' });
+  const body = '{"id":9007199254740993123,"price":10.0,"rate":1.12345678901234567890,"__proto__":{"a":1}}';
+  assert.equal((await post(running, body)).status, 204);
+  assert.equal((await post(running, '[10.0]')).status, 400);
+  assert.equal((await post(running, `{"a":${'['.repeat(5000)}${']'.repeat(5000)}}`)).status, 400);
+  await using kafka = connect({ brokers: broker.brokers });
+  for await (const { key, value } of kafka.consumer({
+    assign: [{ topic: 'clicks', partition: 0 }],
+    from: 'earliest',
+  })) {
+    assert.deepEqual([key, Buffer.from(value!).toString()], [null, body]);
+    break;
+  }
+});
+
+void test('responds with 413, not with a retriable 503, to a record that the broker cannot store', async () => {
+  await using broker = await startBroker({ topics: { clicks: 1 } });
+  await using running = await collector(broker, { 'max.body.bytes': 4_000_000 });
+  assert.equal((await post(running, JSON.stringify({ text: 'x'.repeat(3_000_000) }))).status, 413);
+});
+
+void test('serves a client while idle connections and slow uploads hold every slot', async (t) => {
+  await using broker = await startBroker({ topics: { clicks: 1 } });
+  const limits = { 'max.connections': 6, 'max.requests': 2, 'address.header': 'x-client' };
+  await using running = await collector(broker, limits);
+  const url = new URL(running.status[0]!.address!);
+  for (let index = 0; index < 12; index++) {
+    const socket = createConnection(Number(url.port), url.hostname).on('error', () => {});
+    t.after(() => socket.destroy());
+    await once(socket, 'connect');
+    if (index < 10) continue;
+    const headers = `host: x\r\nx-client: ${index}\r\nexpect: 100-continue\r\ncontent-length: 9`;
+    socket.write(`POST /collect HTTP/1.1\r\n${headers}\r\n\r\n`);
+    await once(socket, 'data');
+  }
+  assert.equal((await post(running, '{}')).status, 204);
+});

@@ -3,6 +3,7 @@
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { ConnectorFailure, defineSource } from '../../connector.ts';
+import { getField } from '../../data/schema.ts';
 import { list, optional, text, whole } from '../../settings/setting.ts';
 import { messageOf } from '../../sink/patience.ts';
 import { createCollector } from './collector.ts';
@@ -21,6 +22,10 @@ export const httpSource = defineSource({
       default: 1000,
       min: 1,
     }),
+    'max.connections': whole('open connections; at the limit, the oldest idle one is closed for a new one', {
+      default: 4000,
+      min: 1,
+    }),
     'max.rate': whole('requests that one address may send in a second', { default: 100, min: 1 }),
     'address.header': optional(
       text('the header in which a proxy in front tells the address; of several in it the last counts'),
@@ -32,15 +37,16 @@ export const httpSource = defineSource({
     const server = createCollector({
       path: settings.path,
       origins: settings['cors.origins'],
-      bodyBytes: settings['max.body.bytes'],
-      requests: settings['max.requests'],
-      rate: settings['max.rate'],
+      maxConnections: settings['max.connections'],
+      maxBodyBytes: settings['max.body.bytes'],
+      maxRequests: settings['max.requests'],
+      maxRate: settings['max.rate'],
       addressHeader: settings['address.header'],
       clock,
       store: async (values) => {
-        const key = (value: unknown): unknown =>
-          field === undefined ? null : (value as Record<string, unknown>)[field];
-        await Promise.all(values.map((value) => send({ key: key(value), value })));
+        await Promise.all(
+          values.map((value) => send({ key: field === undefined ? null : getField(value, field), value })),
+        );
       },
     });
     server.listen(settings.port, settings.host);

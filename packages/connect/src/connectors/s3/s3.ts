@@ -13,7 +13,7 @@ import {
   archiveProblems,
 } from '../../archive/archive-settings.ts';
 import { ConnectorFailure, defineSink, RetriableError } from '../../connector.ts';
-import { choice, optional, secret, text, url, whole } from '../../settings/setting.ts';
+import { choice, optional, secret, text, url, whole, writablePath } from '../../settings/setting.ts';
 import { firstLook } from '../../sink/first-look.ts';
 import { sentence } from '../../sink/patience.ts';
 import { BucketStore } from './bucket-store.ts';
@@ -32,9 +32,11 @@ export const s3 = defineSink({
     'store.url': optional(url("where a store answers that is not Amazon's")),
     'aws.access.key.id': optional(text("who asks; without it as Amazon's own programs find it out")),
     'aws.secret.access.key': optional(secret(text('and with which key'))),
-    'staging.dir': text('a folder of this machine in which files grow', {
-      default: join(tmpdir(), 'moldau-connect'),
-    }),
+    'staging.dir': writablePath(
+      text('the local directory for files that are still being written', {
+        default: join(tmpdir(), 'moldau-connect'),
+      }),
+    ),
     ...ARCHIVE_SETTINGS,
     's3.compression.type': choice('gzip: as gzip=true', ['none', 'gzip'], { default: 'none' }),
     // One is in memory when it is sent.

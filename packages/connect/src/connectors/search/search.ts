@@ -12,6 +12,7 @@ import {
   urls,
   whole,
   type SettingsOf,
+  readablePath,
 } from '../../settings/setting.ts';
 import { firstLook } from '../../sink/first-look.ts';
 import { messageOf } from '../../sink/patience.ts';
@@ -40,7 +41,9 @@ const SETTINGS = {
     ['disabled', 'index', 'datastream', 'alias_index', 'alias_datastream'],
     { default: 'disabled' },
   ),
-  'template.file': optional(text('a file with an index template as JSON, which is put there first')),
+  'template.file': optional(
+    readablePath(text('a file with an index template as JSON, which is put there first')),
+  ),
   'data.stream.type': choice(
     'which data streams take the records, instead of indexes',
     ['none', 'logs', 'metrics'],

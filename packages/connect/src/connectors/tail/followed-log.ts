@@ -1,179 +1,230 @@
-// One log, followed by its path: the file that is there now, and those before it that may not have been read to their end.
+// Follows one log by its path: the file that is there now, and earlier files that may have unread lines.
 //
-//     path ──> current     the file at the path, read on whenever it has grown
-//              rotated     files that were there: their last lines come after the rename, and some programs write on for a while
+//     path ──> current     the file at the path, read whenever it grows
+//              rotated     files that were at the path. A program may keep writing to one after it is renamed.
 //
-// Rotation is seen by the mark (log-part.ts): a rename leaves the file open here; of one that was copied and then cut off, the copy beside it is looked for.
-// Must stay true: a place moves when its lines are stored, and never past one that is not whole.
+// Rotation changes and reuses file names and inode numbers. A file is therefore identified by its mark, a hash of
+// the bytes just before the read position:
+//
+//     access.log      ......................|mark|<── position
+//     access.log.1    same mark: the same file, renamed or copied      another mark, or shorter: a different file
+//
+// After a rename, the file is still open here. After a copy and truncation, the copy is searched beside the path.
+//
+// Invariants: a position advances only after its lines are stored; a line is never split into several records.
 
-import type { Disk, DiskFile } from '@moldau/runtime';
-import { isAt, type LogPlace, markAt } from './log-part.ts';
+import { createHash } from 'node:crypto';
+import type { LogFile, LogFiles } from './log-files.ts';
 
-export interface Part extends LogPlace {
-  readonly file: DiskFile | undefined;
+export interface LogPosition {
+  /** In bytes. */
+  readonly position: number;
+  /** Undefined if Kafka Connect's file source stored the position. It then applies to whichever file is there. */
+  readonly mark?: string | undefined;
+  /** True if the position is inside a line whose remainder must be discarded. */
+  readonly midLine?: true | undefined;
+}
+
+/** The source offset of a log. The top-level position belongs to the file at the path, if there is one. */
+export interface LogState extends Partial<LogPosition> {
+  readonly rotated?: readonly LogPosition[];
+}
+
+export interface LogReader {
+  readonly files: LogFiles;
+  /** Monotonic time, in milliseconds. */
+  readonly now: () => number;
+  /** Its size limits one read, and so the length of a line. */
+  readonly buffer: Uint8Array;
+  /** Resolves when these complete lines are stored. */
+  readonly store: (path: string, lines: Uint8Array) => Promise<void>;
+  /** Receives the start of a line that does not fit the buffer. If it returns, the line is skipped. */
+  readonly rejectLongLine: (path: string, start: Uint8Array) => void;
+  readonly log: (message: string) => void;
+}
+
+interface TrackedFile extends LogPosition {
+  readonly file: LogFile | undefined;
   /** When it last had new lines, on the monotonic clock. */
   readonly grewAt: number;
 }
 
-/** The place in the file at the path, if there is one; `position` alone is what Kafka Connect's own source has stored. */
-export interface LogState extends Partial<LogPlace> {
-  readonly rotated?: readonly LogPlace[];
-}
-
-export interface LogReader {
-  readonly disk: Disk;
-  readonly now: () => number;
-  /** What is read at once, and the longest line: longer ones are divided. */
-  readonly buffer: Uint8Array;
-  /** Resolves when these whole lines are stored. */
-  readonly take: (path: string, lines: Uint8Array) => Promise<void>;
-  readonly tell: (message: string) => void;
-}
-
-/** A program may write that long into a file that has got another name. */
+/** How long a program may keep writing to a rotated file. */
 const ROTATED_MS = 30_000;
+const MARK_BYTES = 1024;
+const NEWLINE = 10;
 
 export class FollowedLog {
   readonly path: string;
   readonly #reader: LogReader;
-  /** Nothing was ever read of it. */
-  readonly #isNew: boolean;
-  #current: Part | undefined;
-  #rotated: readonly Part[];
+  #skipsExistingLines: boolean;
+  #current: TrackedFile | undefined;
+  #rotated: readonly TrackedFile[];
 
-  constructor(path: string, reader: LogReader, state: LogState) {
+  /** @param fromEnd skip the lines that the file has now, unless `state` shows that it was read before */
+  constructor(path: string, reader: LogReader, state: LogState, fromEnd: boolean) {
     this.path = path;
     this.#reader = reader;
-    const { position, mark, rotated } = state;
-    this.#isNew = position === undefined && rotated === undefined;
-    const part = (place: LogPlace): Part => ({ ...place, file: undefined, grewAt: reader.now() });
-    this.#current = position === undefined ? undefined : part({ position, mark });
-    this.#rotated = (rotated ?? []).map(part);
+    const { position, mark, midLine, rotated } = state;
+    this.#skipsExistingLines = fromEnd && position === undefined && rotated === undefined;
+    const track = (at: LogPosition): TrackedFile => ({ ...at, file: undefined, grewAt: reader.now() });
+    this.#current = position === undefined ? undefined : track({ position, mark, midLine });
+    this.#rotated = (rotated ?? []).map(track);
   }
 
   get state(): LogState {
-    const place = ({ position, mark }: Part): LogPlace => ({ position, mark });
     return {
-      ...(this.#current === undefined ? {} : place(this.#current)),
-      ...(this.#rotated.length === 0 ? {} : { rotated: this.#rotated.map(place) }),
+      ...(this.#current === undefined ? {} : positionOf(this.#current)),
+      ...(this.#rotated.length === 0 ? {} : { rotated: this.#rotated.map(positionOf) }),
     };
   }
 
-  /** Nothing is left of it. */
-  get over(): boolean {
+  /** True if no file of this log is left. */
+  get isFinished(): boolean {
     return this.#current === undefined && this.#rotated.length === 0;
   }
 
-  /** First of a look: is the file at the path still the one that was read? */
-  async compare(): Promise<void> {
+  /** Step 1 of a poll: checks whether the file at the path is still the one that was being read. */
+  async detectRotation(): Promise<void> {
     const current = this.#current;
     if (current === undefined) return;
-    const there = await openIfThere(this.#reader.disk, this.path);
-    if (there !== undefined && (await isAt(there, current))) {
-      if (current.file === undefined) this.#current = { ...current, file: there };
-      else await there.close();
-      return;
-    }
-    await there?.close();
-    this.#current = undefined;
-    this.#rotated = [...this.#rotated, { ...current, grewAt: this.#reader.now() }];
+    const atPath = await this.#openIfSame(this.path, current);
+    if (atPath === undefined) {
+      this.#current = undefined;
+      this.#rotated = [...this.#rotated, { ...current, grewAt: this.#reader.now() }];
+    } else if (current.file === undefined) this.#current = { ...current, file: atPath };
+    else await atPath.close();
   }
 
-  /** Then: a file that has come to the path. It may be one that another log, or this one, has read a part of. */
-  async begin(logs: readonly FollowedLog[], fromEnd: boolean): Promise<void> {
+  /** Step 2: opens a file that has appeared at the path. One of `logs` may have read part of it already. */
+  async openNewFile(logs: readonly FollowedLog[]): Promise<void> {
     if (this.#current !== undefined) return;
-    const file = await openIfThere(this.#reader.disk, this.path);
+    const file = await this.#reader.files.open(this.path);
     if (file === undefined) return;
-    const grewAt = this.#reader.now();
-    for (const log of logs) {
-      const place = await log.#handOver(file);
-      if (place !== undefined) {
-        this.#current = { ...place, file, grewAt };
-        return;
-      }
+    try {
+      this.#current = { ...(await this.#startPosition(file, logs)), file, grewAt: this.#reader.now() };
+      this.#skipsExistingLines = false;
+    } catch (error) {
+      await file.close();
+      throw error;
     }
-    const position = fromEnd && this.#isNew ? await file.size() : 0;
-    this.#current = { position, mark: await markAt(file, position), file, grewAt };
   }
 
-  async #handOver(file: DiskFile): Promise<LogPlace | undefined> {
-    for (const part of this.#rotated)
-      if (isKnown(part) && (await isAt(file, part))) {
-        this.#rotated = this.#rotated.filter((each) => each !== part);
-        await part.file?.close();
-        return part;
-      }
-    return undefined;
-  }
-
-  /** At last: one buffer of each file. Resolves to whether there may be more. */
+  /** Step 3: reads one buffer from each file. Resolves to true if more may be available. */
   async read(): Promise<boolean> {
     let more = false;
-    const left: Part[] = [];
-    for (const part of this.#rotated) {
-      const found = await this.#found(part);
+    for (const tracked of this.#rotated) {
+      const found = await this.#locate(tracked);
+      this.#replaceRotated(tracked, found);
       if (found === undefined) continue;
-      const idle = this.#reader.now() - found.grewAt >= ROTATED_MS;
-      const { part: read, full } = await this.#readPart(found, idle);
+      const isIdle = this.#reader.now() - found.grewAt >= ROTATED_MS;
+      const { next, full } = await this.#readLines(found, isIdle);
       more ||= full;
-      if (idle && read === found) await found.file?.close();
-      else left.push(read);
+      const isDone = isIdle && next === found;
+      this.#replaceRotated(found, isDone ? undefined : next);
+      if (isDone) await found.file?.close();
     }
-    this.#rotated = left;
     if (this.#current === undefined) return more;
-    const { part, full } = await this.#readPart(this.#current, false);
-    this.#current = part;
+    const { next, full } = await this.#readLines(this.#current, false);
+    this.#current = next;
     return more || full;
   }
 
   async close(): Promise<void> {
-    for (const part of [...this.#rotated, this.#current]) await part?.file?.close();
+    for (const tracked of [...this.#rotated, this.#current]) await tracked?.file?.close();
   }
 
-  /** With its file open, wherever that is now; undefined: it is gone. */
-  async #found(part: Part): Promise<Part | undefined> {
-    if (part.file !== undefined && (await isAt(part.file, part))) return part;
-    await part.file?.close();
-    const { disk, tell } = this.#reader;
-    const slash = this.path.lastIndexOf('/');
-    const folder = slash < 0 ? '.' : this.path.slice(0, slash) || '/';
-    const name = this.path.slice(slash + 1);
-    for (const { name: other, kind } of (await disk.exists(folder)) ? await disk.list(folder) : []) {
-      if (kind !== 'file' || other === name || !other.startsWith(name)) continue;
-      const file = await openIfThere(disk, `${folder}/${other}`);
-      if (file !== undefined && isKnown(part) && (await isAt(file, part))) return { ...part, file };
-      await file?.close();
-    }
-    if (part.position > 0)
-      tell(
-        `${this.path} was replaced, and the old file is not beside it: what it had behind byte ${part.position} was not read`,
+  async #startPosition(file: LogFile, logs: readonly FollowedLog[]): Promise<LogPosition> {
+    for (const log of logs)
+      for (const tracked of log.#rotated)
+        if (isIdentifiable(tracked) && (await matches(file, tracked))) {
+          log.#replaceRotated(tracked, undefined);
+          await tracked.file?.close();
+          return tracked;
+        }
+    const position = this.#skipsExistingLines ? await file.size() : 0;
+    const last = Uint8Array.of(NEWLINE);
+    if (position > 0) await file.read(last, position - 1);
+    return { position, mark: await markAt(file, position), midLine: last[0] !== NEWLINE || undefined };
+  }
+
+  #replaceRotated(old: TrackedFile, next: TrackedFile | undefined): void {
+    this.#rotated = this.#rotated.flatMap((each) => (each === old ? (next ?? []) : each));
+  }
+
+  /** Returns a rotated file with an open handle, wherever it is now, or undefined if it was deleted. */
+  async #locate(tracked: TrackedFile): Promise<TrackedFile | undefined> {
+    if (tracked.file !== undefined && (await matches(tracked.file, tracked))) return tracked;
+    const file = isIdentifiable(tracked) ? await this.#findCopy(tracked) : undefined;
+    await tracked.file?.close();
+    if (file !== undefined) return { ...tracked, file };
+    if (tracked.position > 0)
+      this.#reader.log(
+        `${this.path} was replaced, and the old file is not beside it. Any lines after byte ${tracked.position} were not read.`,
       );
     return undefined;
   }
 
-  /** `last`: nothing will be added, so that its last line is whole. */
-  async #readPart(part: Part, last: boolean): Promise<{ readonly part: Part; readonly full: boolean }> {
-    const { buffer, take, now } = this.#reader;
-    const file = part.file!;
-    const length = await file.read(buffer, part.position);
-    const full = length === buffer.length;
-    const lines = buffer.subarray(0, length).lastIndexOf(NEWLINE) + 1;
-    const taken = lines === 0 && (full || last) ? length : lines;
-    if (taken === 0) return { part, full: false };
-    const position = part.position + taken;
+  async #findCopy(at: LogPosition): Promise<LogFile | undefined> {
+    const { files } = this.#reader;
+    const path = await files.realPath(this.path);
+    const slash = path.lastIndexOf('/');
+    const [directory, name] = [path.slice(0, slash) || '/', path.slice(slash + 1)];
+    for (const entry of (await files.exists(directory)) ? await files.list(directory) : []) {
+      if (entry.kind !== 'file' || entry.name === name || !entry.name.startsWith(name)) continue;
+      const file = await this.#openIfSame(`${directory}/${entry.name}`, at);
+      if (file !== undefined) return file;
+    }
+    return undefined;
+  }
+
+  async #openIfSame(path: string, at: LogPosition): Promise<LogFile | undefined> {
+    const file = await this.#reader.files.open(path);
+    let isSame = false;
+    try {
+      isSame = file !== undefined && (await matches(file, at));
+    } finally {
+      if (!isSame) await file?.close();
+    }
+    return isSame ? file : undefined;
+  }
+
+  /** @param isFinal the file will not grow, so its last line needs no newline */
+  async #readLines(tracked: TrackedFile, isFinal: boolean): Promise<{ next: TrackedFile; full: boolean }> {
+    const { buffer, store, rejectLongLine, now } = this.#reader;
+    const file = tracked.file!;
+    const bytes = buffer.subarray(0, await file.read(buffer, tracked.position));
+    const full = bytes.length === buffer.length;
+    const linesEnd = bytes.lastIndexOf(NEWLINE) + 1;
+    const midLine = linesEnd === 0 && (full || tracked.midLine === true);
+    const end = midLine || (linesEnd === 0 && isFinal) ? bytes.length : linesEnd;
+    if (end === 0) return { next: tracked, full: false };
+    const position = tracked.position + end;
     const mark = await markAt(file, position);
-    await take(this.path, buffer.subarray(0, taken));
-    return { part: { position, mark, file, grewAt: now() }, full };
+    if (!midLine) {
+      const start = tracked.midLine === true ? bytes.indexOf(NEWLINE) + 1 : 0;
+      if (start < end) await store(this.path, bytes.subarray(start, end));
+    } else if (tracked.midLine !== true) rejectLongLine(this.path, bytes);
+    return { next: { position, mark, midLine: midLine || undefined, file, grewAt: now() }, full };
   }
 }
 
-const NEWLINE = 10;
+function positionOf({ position, mark, midLine }: LogPosition): LogPosition {
+  return { position, mark, midLine };
+}
 
-/** It can be told from other files. */
-function isKnown({ position, mark }: LogPlace): boolean {
+function isIdentifiable({ position, mark }: LogPosition): boolean {
   return position > 0 && mark !== undefined;
 }
 
-async function openIfThere(disk: Disk, path: string): Promise<DiskFile | undefined> {
-  return (await disk.exists(path)) ? disk.open(path, { mode: 'read' }) : undefined;
+/** Returns an empty string if the file ends before `position`. */
+async function markAt(file: LogFile, position: number): Promise<string> {
+  const bytes = new Uint8Array(Math.min(position, MARK_BYTES));
+  const length = bytes.length === 0 ? 0 : await file.read(bytes, position - bytes.length);
+  return length < bytes.length ? '' : createHash('sha256').update(bytes).digest('base64url').slice(0, 16);
+}
+
+async function matches(file: LogFile, { position, mark }: LogPosition): Promise<boolean> {
+  const actual = await markAt(file, position);
+  return mark === undefined ? actual !== '' : actual === mark;
 }

@@ -34,16 +34,24 @@ class LogWorld {
         return Promise.resolve();
       },
     };
+    const { disk } = this;
     const reader = {
-      disk: this.disk,
+      files: {
+        list: (path: string) => disk.list(path),
+        exists: (path: string) => disk.exists(path.replace(/\/$/, '')),
+        realPath: (path: string) => Promise.resolve(path),
+        open: async (path: string) =>
+          (await disk.exists(path)) ? disk.open(path, { mode: 'read' }) : undefined,
+      },
       now: () => this.clock.monotonic(),
       buffer: new Uint8Array(64),
-      take: (_path: string, bytes: Uint8Array) => {
+      store: (_path: string, bytes: Uint8Array) => {
         if (this.down) return Promise.reject(new Error('no broker'));
         this.lines.push(...Buffer.from(bytes).toString().trimEnd().split('\n'));
         return Promise.resolve();
       },
-      tell: (message: string) => void this.told.push(message),
+      rejectLongLine: (path: string) => void this.told.push(`long line in ${path}`),
+      log: (message: string) => void this.told.push(message),
     };
     return new LogFollower({ reader, offsets, patterns: this.patterns, fromEnd });
   }
@@ -80,8 +88,8 @@ class LogWorld {
 
   /** Looks until there is nothing more, and gives what was new. */
   async look(): Promise<readonly string[]> {
-    while (await this.#follower.look());
-    await this.#follower.look();
+    while (await this.#follower.poll());
+    await this.#follower.poll();
     return this.lines.splice(0);
   }
 }
@@ -97,13 +105,14 @@ void test('sends lines when they are whole, and goes on there after a restart', 
   assert.deepEqual(await world.look(), ['three', 'four']);
 });
 
-void test('a line that is longer than the buffer comes in pieces, and nothing of it is missing', async () => {
+void test('rejects a line longer than the buffer once, and never sends a fragment of it', async () => {
   const world = new LogWorld();
-  const long = 'x'.repeat(150);
-  await world.write(LOG, 'a', long, 'b');
-  const lines = await world.look();
-  assert.equal(lines.join(''), `a${long}b`);
-  assert.ok(lines.every((line) => line.length <= 64));
+  await world.writeText(LOG, `one\n${'x'.repeat(150)}`);
+  assert.deepEqual(await world.look(), ['one']);
+  world.restart();
+  await world.write(LOG, 'the end of the long line', 'two');
+  assert.deepEqual(await world.look(), ['two']);
+  assert.deepEqual(world.told, [`long line in ${LOG}`]);
 });
 
 for (const restarted of [false, true]) {
@@ -173,7 +182,7 @@ void test('says so when the old file has gone before it was read to its end', as
   await world.disk.remove(LOG);
   await world.write(LOG, 'another file');
   assert.deepEqual(await world.look(), ['another file']);
-  assert.match(world.told.join(), /access.log was replaced.*behind byte 4 was not read/);
+  assert.match(world.told.join(), /access.log was replaced.*after byte 4 were not read/);
 });
 
 void test("goes on where Kafka Connect's own source for files was", async () => {
@@ -187,7 +196,8 @@ void test('lines that cannot be stored come again', async () => {
   const world = new LogWorld();
   await world.write(LOG, 'one');
   world.down = true;
-  await assert.rejects(world.look(), /no broker/);
+  assert.deepEqual(await world.look(), []);
+  assert.deepEqual(world.told, ['no broker. The connector will retry.']);
   world.down = false;
   assert.deepEqual(await world.look(), ['one']);
 });

@@ -1,83 +1,88 @@
-// All logs that some patterns name, looked at again and again.
+// Polls all the logs that match a list of patterns.
 //
-//     look:   find files ──> compare, begin (followed-log.ts) ──> read one buffer of each ──> store the places that moved
+//     poll:   find files ──> detect rotation ──> open new files ──> read one buffer of each ──> store offsets
 //
-// Must stay true: memory is bounded by one buffer; a place is stored behind the lines before it, so that after a crash none is missing.
+// Invariants:
+// - Memory is bounded by one buffer.
+// - An offset is stored after its lines, so a crash loses no line.
+// - A file that cannot be read is logged once and retried. It does not hold up the other files.
 
 import type { Clock } from '@moldau/runtime';
 import { ConnectorFailure } from '../../connector.ts';
 import { messageOf, pauseFor, sentence } from '../../sink/patience.ts';
 import type { SourceOffsets } from '../../source/source-offsets.ts';
-import { findFiles } from './find-files.ts';
 import { FollowedLog, type LogReader, type LogState } from './followed-log.ts';
+import { findFiles } from './log-files.ts';
 
 export interface FollowerOptions {
   readonly reader: LogReader;
   readonly offsets: SourceOffsets;
-  /** Absolute. */
+  /** Absolute paths or patterns. */
   readonly patterns: readonly string[];
-  /** Files that are there at the start, and were never read, begin at their end. */
+  /** Files that exist at startup and have no stored offset are read from their end. */
   readonly fromEnd: boolean;
 }
 
 export class LogFollower {
   readonly #options: FollowerOptions;
   readonly #logs = new Map<string, FollowedLog>();
-  #first = true;
-  #trouble: string | undefined;
+  #isFirstPoll = true;
+  /** The errors of the previous poll, by path. */
+  #errors = new Map<string, string>();
 
   constructor(options: FollowerOptions) {
     this.#options = options;
   }
 
-  /** Until the signal is aborted. @throws ConnectorFailure (rejects) */
-  async follow(pause: number, clock: Clock, signal: AbortSignal): Promise<void> {
+  /** Polls until the signal is aborted. @throws ConnectorFailure */
+  async follow(intervalMs: number, clock: Clock, signal: AbortSignal): Promise<void> {
     try {
-      while (!signal.aborted) {
-        const more = await this.look().catch((error: unknown) => this.#failed(error, signal));
-        if (!more) await pauseFor(clock, pause, signal);
-      }
+      while (!signal.aborted) if (!(await this.poll(signal))) await pauseFor(clock, intervalMs, signal);
     } finally {
       for (const log of this.#logs.values()) await log.close();
     }
   }
 
-  /** Resolves to whether there may be more at once. */
-  async look(): Promise<boolean> {
+  /** Resolves to true if more lines may be available immediately. @throws ConnectorFailure */
+  async poll(signal?: AbortSignal): Promise<boolean> {
     const { reader, offsets, patterns, fromEnd } = this.#options;
-    for (const path of await findFiles(reader.disk, patterns))
+    const errors = new Map<string, string>();
+    const onError = (path: string, error: unknown): void => {
+      if (error instanceof ConnectorFailure) throw error;
+      const message = messageOf(error);
+      if (signal?.aborted !== true && message !== this.#errors.get(path))
+        reader.log(`${sentence(message)} The connector will retry.`);
+      errors.set(path, message);
+    };
+    for (const path of await findFiles(reader.files, patterns, onError))
       if (!this.#logs.has(path)) {
-        const stored = offsets.get({ filename: path }) as LogState | undefined;
-        this.#logs.set(path, new FollowedLog(path, reader, stored ?? {}));
+        const state = (offsets.get({ filename: path }) ?? {}) as LogState;
+        this.#logs.set(path, new FollowedLog(path, reader, state, fromEnd && this.#isFirstPoll));
       }
+    this.#isFirstPoll = false;
     const logs = [...this.#logs.values()];
-    for (const log of logs) await log.compare();
-    for (const log of logs) await log.begin(logs, fromEnd && this.#first);
-    this.#first = false;
+    const forEachLog = async (step: (log: FollowedLog) => Promise<void>): Promise<void> => {
+      for (const log of logs)
+        if (!errors.has(log.path) && signal?.aborted !== true)
+          await step(log).catch((error: unknown) => onError(log.path, error));
+    };
     let more = false;
-    for (const log of logs) {
+    await forEachLog((log) => log.detectRotation());
+    await forEachLog((log) => log.openNewFile(logs));
+    await forEachLog(async (log) => {
       if (await log.read()) more = true;
-      await this.#store(log);
-    }
-    this.#trouble = undefined;
+      await this.#storeOffset(log);
+    });
+    this.#errors = errors;
     return more;
   }
 
-  async #store(log: FollowedLog): Promise<void> {
-    const { path, over } = log;
+  async #storeOffset(log: FollowedLog): Promise<void> {
+    const { path, isFinished } = log;
     const { offsets } = this.#options;
-    const state = over ? undefined : log.state;
+    const state = isFinished ? undefined : log.state;
     if (JSON.stringify(state) !== JSON.stringify(offsets.get({ filename: path })))
       await offsets.set({ filename: path }, state === undefined ? null : { ...state });
-    if (over) this.#logs.delete(path);
-  }
-
-  #failed(error: unknown, signal: AbortSignal): false {
-    if (error instanceof ConnectorFailure) throw error;
-    const why = messageOf(error);
-    if (!signal.aborted && why !== this.#trouble)
-      this.#options.reader.tell(`${sentence(why)} It is tried again.`);
-    this.#trouble = why;
-    return false;
+    if (isFinished) this.#logs.delete(path);
   }
 }

@@ -22,6 +22,8 @@ void test('reads what web servers write, with its time', () => {
     size: 5120,
     referrer: 'https://shop.example/',
     agent: 'Mozilla/5.0 ("X")',
+    vhost: null,
+    proxies: null,
   });
   assert.deepEqual((readLine(COMMON, 'common').value as { agent: unknown }).agent, null);
 });
@@ -37,5 +39,40 @@ void test('JSON is what it says, text itself, and another format is refused', ()
   assert.deepEqual(readLine('{"a":1}', 'json').value, { a: 1 });
   assert.equal(readLine('{"a":1}', 'text').value, '{"a":1}');
   assert.throws(() => readLine('{', 'json'), { name: 'DataError' });
-  assert.throws(() => readLine('started', 'combined'), /no line of the format combined/);
+  assert.throws(() => readLine('started', 'combined'), /does not have the combined log format/);
+});
+
+const REST = '[20/Dec/2026:09:00:00 +0000] "GET / HTTP/1.1" 200 5';
+const fields = (line: string, format: 'common' | 'combined' = 'common'): Readonly<Record<string, unknown>> =>
+  readLine(line, format).value as Readonly<Record<string, unknown>>;
+
+void test('separates the vhost, the client and its proxies', () => {
+  for (const [prefix, ...expected] of [
+    ['203.0.113.7, 10.0.0.1, 10.0.0.2 - ann', null, '203.0.113.7', '10.0.0.1, 10.0.0.2', 'ann'],
+    ['203.0.113.7,10.0.0.1 - -', null, '203.0.113.7', '10.0.0.1', null],
+    ['shop.example:443 203.0.113.7 - -', 'shop.example:443', '203.0.113.7', null, null],
+    ['shop 2001:db8::1, 10.0.0.1 - ann lee', 'shop', '2001:db8::1', '10.0.0.1', 'ann lee'],
+    ['shop.example:443 - - -', 'shop.example:443', '-', null, null],
+    ['client.example - ann lee', null, 'client.example', null, 'ann lee'],
+    ['203.0.113.7 - - 10.0.0.9', null, '203.0.113.7', null, '- 10.0.0.9'],
+    ['::1 - ""', null, '::1', null, null],
+    ['::1 - a [01/Jan/2000:00:00:00 +0000] \\x22b', null, '::1', null, 'a [01/Jan/2000:00:00:00 +0000] "b'],
+  ]) {
+    const { vhost, host, proxies, user } = fields(`${prefix} ${REST}`);
+    assert.deepEqual([vhost, host, proxies, user], expected);
+  }
+});
+
+void test('decodes each escape once, and keeps bytes that are not UTF-8', () => {
+  const line = String.raw`::1 - - ${REST} "\\x41\t" "\xff\xfe"`;
+  const { referrer, agent } = fields(line, 'combined');
+  assert.deepEqual([referrer, agent], ['\\x41\t', String.raw`\xff\xfe`]);
+});
+
+void test('parses or rejects very long hostile lines', () => {
+  for (const filler of [' [', ' [x] "', '\\', 'a, ', 'a'])
+    assert.throws(() => fields(`a b ${filler.repeat(1_000_000)}`), /does not have the common log format/);
+  const agent = String.raw`\"\x41`.repeat(200_000);
+  assert.equal(fields(`::1 - - ${REST} "-" "${agent}"`, 'combined')['agent'], '"A'.repeat(200_000));
+  assert.throws(() => fields(`::1 - - ${REST}${'0'.repeat(20)}`), /does not have the common log format/);
 });

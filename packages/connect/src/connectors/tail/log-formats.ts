@@ -1,21 +1,26 @@
-// What the lines of a log say. `text`: themselves; `json`: an object each; `common` and `combined`: what web servers write.
+// Parses one log line. `text` is the line itself, `json` is one JSON value, and `common` and `combined` are the
+// access log formats of web servers:
 //
-//     203.0.113.7 - ann [20/Dec/2026:09:00:00 +0900] "GET /books?q=1 HTTP/1.1" 200 5120 "https://shop.example/" "Mozilla/5.0"
-//     host     ident user  time                       request                 status size   combined: referrer     agent
+//     shop.example:443 203.0.113.7, 10.0.0.1 - ann [20/Dec/2026:09:00:00 +0900] "GET / HTTP/1.1" 200 512 "-" "curl"
+//     vhost (optional) host, proxies     ident user  time                       request     status size  referrer agent
+//
+// Invariants: clients control the user, request, referrer and agent, so parsing takes linear time for any line.
 
+import { isIP } from 'node:net';
 import type { SourceRecord } from '../../connector.ts';
-import { parseJson } from '../../data/json.ts';
+import { DataError } from '../../data/data-error.ts';
 import { JavaDateFormat } from '../../data/java-date-format.ts';
+import { parseJson } from '../../data/json.ts';
 import type { DataSchema } from '../../data/schema.ts';
 
 export const LOG_FORMATS = ['text', 'json', 'common', 'combined'] as const;
 export type LogFormat = (typeof LOG_FORMATS)[number];
 
 const TEXT: DataSchema = { type: 'string' };
-const QUOTED = '"((?:[^"\\\\]|\\\\.)*)"';
-const COMMON = `^(\\S+) (\\S+) (.+?) \\[([^\\]]+)\\] ${QUOTED} (\\d{3}|-) (\\d+|-)`;
-const WEB = { common: new RegExp(COMMON), combined: new RegExp(`${COMMON} ${QUOTED} ${QUOTED}`) };
 const TIME = new JavaDateFormat('dd/MMM/yyyy:HH:mm:ss Z');
+/** Servers escape quotes in the user name, so a user name cannot imitate the time field. */
+const TIME_FIELD = / \[(\d\d?\/\w{3}\/\d{4}:\d\d:\d\d:\d\d [+-]\d{4})\] (?=")/;
+const STATUS_AND_SIZE = /^ (\d{3}|-) (\d{1,15}|-)(?= |$)/;
 
 const optional = (field: string, type: DataSchema['type']) => ({ field, type, optional: true }) as const;
 const WEB_SCHEMA: DataSchema = {
@@ -33,47 +38,97 @@ const WEB_SCHEMA: DataSchema = {
     optional('size', 'int64'),
     optional('referrer', 'string'),
     optional('agent', 'string'),
+    optional('vhost', 'string'),
+    optional('proxies', 'string'),
   ],
 };
 
-/** @throws Error when the line is of another format */
+/** @throws an error if the line does not have the format */
 export function readLine(line: string, format: LogFormat): SourceRecord {
   if (format === 'text') return { value: line, valueSchema: TEXT };
   if (format === 'json') return { value: parseJson(line) };
-  const found = WEB[format].exec(line);
-  if (found === null) throw new TypeError(`it is no line of the format ${format}`);
-  const [, host, , user, at, request, status, size, referrer, agent] = found;
-  const time = TIME.parse(at!);
-  const asked = plain(request!);
-  const [, method, path, protocol] = /^([A-Z]+) (\S+)(?: (HTTP\/\S+))?$/.exec(asked) ?? [];
+  const fail = (): never => {
+    throw new DataError(`The line does not have the ${format} log format.`);
+  };
+  const timeField = TIME_FIELD.exec(line) ?? fail();
+  const { vhost, host, proxies, user } = parseClient(line.slice(0, timeField.index)) ?? fail();
+  const time = TIME.parse(timeField[1]!);
+  const [request, afterRequest] = quoted(line.slice(timeField.index + timeField[0].length - 1)) ?? fail();
+  const [numbers, status, size] = STATUS_AND_SIZE.exec(afterRequest) ?? fail();
+  const [referrer, afterReferrer] =
+    format === 'common' ? ['-', ''] : (quoted(afterRequest.slice(numbers.length)) ?? fail());
+  const [agent] = format === 'common' ? ['-'] : (quoted(afterReferrer) ?? fail());
+  const [, method, path, protocol] = /^([A-Z]+) (\S+)(?: (HTTP\/\S+))?$/.exec(request) ?? [];
   const value = {
     host,
-    user: known(user),
+    user: present(user),
     time: time.toISOString(),
-    request: asked,
+    request,
     method: method ?? null,
     path: path ?? null,
     protocol: protocol ?? null,
-    status: numberOf(status),
-    size: numberOf(size),
-    referrer: known(referrer),
-    agent: known(agent),
+    status: status === '-' ? null : Number(status),
+    size: size === '-' ? null : Number(size),
+    referrer: present(referrer),
+    agent: present(agent),
+    vhost,
+    proxies,
   };
-  return { value, valueSchema: WEB_SCHEMA, timestamp: time.getTime() };
+  // Kafka has no negative timestamps.
+  return { value, valueSchema: WEB_SCHEMA, ...(time.getTime() < 0 ? {} : { timestamp: time.getTime() }) };
 }
 
-const known = (text: string | undefined): string | null =>
-  text === undefined || text === '-' || text === '' ? null : plain(text);
+/** Parses `[vhost] host[, proxy]... ident user`. The user name may contain spaces. */
+function parseClient(
+  text: string,
+): { vhost: string | null; host: string; proxies: string | null; user: string } | undefined {
+  const words = text.split(' ');
+  const [first = '', second = ''] = words;
+  // Without a vhost, the second word is the ident, which is "-" or a user name.
+  const startsList = second.includes('.') || second.includes(',') || isIP(second) !== 0;
+  const isForwardedForEmpty =
+    second === '-' && words[2] === '-' && /^[^:]*[a-z][^:]*(?::\d+)?$/i.test(first.slice(0, 300));
+  const hasVhost = words.length >= 4 && !first.includes(',') && (startsList || isForwardedForEmpty);
+  const start = hasVhost ? 1 : 0;
+  let end = start;
+  while (words[end]?.endsWith(',') === true) end++;
+  if (words.length < end + 3) return undefined;
+  const [host = '', ...proxies] = words
+    .slice(start, end + 1)
+    .join('')
+    .split(',');
+  const user = words.slice(end + 2).join(' ');
+  return {
+    vhost: hasVhost ? first : null,
+    host,
+    proxies: proxies.length === 0 ? null : proxies.join(', '),
+    // Apache writes an empty user name as "".
+    user: user === '""' ? '' : unescape(user),
+  };
+}
 
-const numberOf = (text: string | undefined): number | null =>
-  text === undefined || text === '-' ? null : Number(text);
+/** Reads ` "text"` at the start of `text`. Returns the unescaped content and the remainder. */
+function quoted(text: string): readonly [content: string, rest: string] | undefined {
+  if (!text.startsWith(' "')) return undefined;
+  for (let index = 2; index < text.length; index += text[index] === '\\' ? 2 : 1)
+    if (text[index] === '"') return [unescape(text.slice(2, index)), text.slice(index + 1)];
+  return undefined;
+}
 
-/** Web servers write quotes and what is no ASCII as \" and \xEC. */
-function plain(text: string): string {
-  if (!text.includes('\\')) return text;
-  return text
-    .replaceAll(/(?:\\x[0-9a-fA-F]{2})+/g, (bytes) =>
-      Buffer.from(bytes.replaceAll('\\x', ''), 'hex').toString(),
-    )
-    .replaceAll(/\\(["\\])/g, '$1');
+const present = (text: string): string | null => (text === '-' || text === '' ? null : text);
+
+const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const ESCAPES: Readonly<Record<string, string>> = { b: '\b', n: '\n', r: '\r', t: '\t', v: '\v' };
+
+/** Decodes \" and \xEC. Escaped bytes that are not UTF-8 stay escaped, so that nothing is lost. */
+function unescape(text: string): string {
+  // The bound keeps the regular expression's stack small. It is a multiple of every UTF-8 sequence length.
+  return text.replaceAll(/\\(["\\bnrtv])|(?:\\x[0-9a-fA-F]{2}){1,12000}/g, (escape, letter?: string) => {
+    if (letter !== undefined) return ESCAPES[letter] ?? letter;
+    try {
+      return utf8.decode(Buffer.from(escape.replaceAll('\\x', ''), 'hex'));
+    } catch {
+      return escape;
+    }
+  });
 }

@@ -1,8 +1,9 @@
 // The source on a real broker and real files.
 import assert from 'node:assert/strict';
-import { appendFileSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { appendFileSync, mkdtempSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { connect } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
@@ -55,8 +56,44 @@ void test('ends at a line of another format, and says what to do; or passes it o
   assert.equal(strict.status[0]!.state, 'failed');
   assert.match(
     strict.status[0]!.trouble!,
-    /shop.log has a line that cannot be read: .*started.*"errors.tolerance": all/,
+    /Cannot send a line of .*shop.log: .*started.*errors.tolerance=all/,
   );
   await using _tolerant = await tailing(broker, file, { format: 'json', 'errors.tolerance': 'all' });
   assert.deepEqual(await read(broker, 2), ['{"n":1}', '{"n":2}']);
+});
+
+void test('skips a line that the broker rejects, and keeps the lines around it', async (t) => {
+  await using broker = await startBroker({ topics: { lines: 1 } });
+  const file = logFile(t);
+  const line = (year: number, path: string): string =>
+    `::1 - - [20/Dec/${year}:09:00:00 +0000] "GET ${path} HTTP/1.1" 200 5\n`;
+  const lines = [
+    line(2020, '/a'),
+    line(9999, '/future'),
+    line(2020, `/${'x'.repeat(900_000)}`),
+    line(2020, '/b'),
+  ];
+  appendFileSync(file, lines.join(''));
+  await using _running = await tailing(broker, file, { format: 'common', 'errors.tolerance': 'all' });
+  const paths = (await read(broker, 2)).map((value) => (JSON.parse(value) as { path: string }).path);
+  assert.deepEqual(paths.sort(), ['/a', '/b']);
+});
+
+void test('reads each regular file once, despite FIFOs, link loops and links that lead elsewhere', async (t) => {
+  await using broker = await startBroker({ topics: { lines: 1 } });
+  const [file, outside] = [logFile(t), logFile(t)];
+  const directory = dirname(file);
+  appendFileSync(file, 'one\n');
+  appendFileSync(outside, 'outside\n');
+  appendFileSync(join(directory, 'z.log'), 'last\n');
+  execFileSync('mkfifo', [join(directory, 'a.log')]);
+  symlinkSync('b.log', join(directory, 'b.log'));
+  symlinkSync(file, join(directory, 'current.log'));
+  symlinkSync(outside, join(directory, 'd.log'));
+  symlinkSync('/dev/zero', join(directory, 'e.log'));
+  const confined = await tailing(broker, join(directory, '*.log'));
+  assert.deepEqual(await read(broker, 2), ['one', 'last']);
+  await confined.close();
+  await using _following = await tailing(broker, join(directory, '*.log'), { 'follow.symlinks': true });
+  assert.deepEqual(await read(broker, 3), ['one', 'last', 'outside']);
 });

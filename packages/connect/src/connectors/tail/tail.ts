@@ -1,48 +1,68 @@
-// Source `tail`: the lines of logs, as they are written.
+// The `tail` source: sends the lines of log files as they are written.
+//
+// Invariants: a line that cannot be parsed or stored follows `errors.tolerance`. It is never retried forever.
 
-import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
-import { resolve } from 'node:path';
-import { ConnectorFailure, defineSource, type OpenedSource } from '../../connector.ts';
-import { choice, list, type SettingsOf, whole } from '../../settings/setting.ts';
+import { dirname, resolve } from 'node:path';
+import { canonicalPath } from '@moldau/primitives/allowed-paths.ts';
+import { ConnectorFailure, defineSource, type OpenedSource, type SourceRecord } from '../../connector.ts';
+import { choice, flag, list, readablePath, whole } from '../../settings/setting.ts';
 import { messageOf, sentence } from '../../sink/patience.ts';
+import { recordFault } from '../../source/record-fault.ts';
+import type { LogReader } from './followed-log.ts';
+import { nodeLogFiles, patternRoot } from './log-files.ts';
 import { LogFollower } from './log-follower.ts';
 import { LOG_FORMATS, readLine } from './log-formats.ts';
 
 const SETTINGS = {
-  file: list('which files: paths, or patterns such as /var/log/nginx/*.log'),
-  format: choice('what a line is: text, JSON, or what web servers write', LOG_FORMATS, { default: 'text' }),
-  'start.at': choice('where files begin that are there at the first start', ['beginning', 'end'], {
+  file: readablePath(list('the files to read: paths, or patterns such as /var/log/nginx/*.log'), (patterns) =>
+    patterns.map((pattern) => patternRoot(resolve(pattern))),
+  ),
+  format: choice("the format of a line: text, JSON, or a web server's access log", LOG_FORMATS, {
+    default: 'text',
+  }),
+  'start.at': choice('where to start in files that exist at the first startup', ['beginning', 'end'], {
     default: 'beginning',
   }),
   'errors.tolerance': choice(
-    'what a line of another format does: end the connector, or be passed over',
+    'whether a line that cannot be parsed or stored fails the connector (none) or is logged and skipped (all)',
     ['none', 'all'],
     { default: 'none' },
   ),
-  'max.line.bytes': whole('what is read at once; longer lines are divided', {
+  'follow.symlinks': flag(
+    "read a symbolic link that matches a pattern even if it leads out of the pattern's directory, as in Kubernetes",
+    { default: false },
+  ),
+  'max.line.bytes': whole('the maximum size of a line with its newline; a longer line is an error', {
     default: 1_048_576,
     min: 1024,
+    max: 67_108_864,
   }),
-  'poll.interval.ms': whole('how often files are looked at', { default: 1000, min: 1 }),
+  'poll.interval.ms': whole('how often to check the files for new lines', { default: 1000, min: 1 }),
 };
 
 export const tail = defineSource({
   name: 'tail',
-  doc: 'sends the lines of logs as they are written, through their rotation',
+  doc: 'sends the lines of log files as they are written, and follows their rotation',
   otherNames: ['org.apache.kafka.connect.file.FileStreamSourceConnector'],
-  withoutEffect: { 'batch.size': 'max.line.bytes says how much is read at once' },
+  withoutEffect: { 'batch.size': 'max.line.bytes limits one read' },
   settings: SETTINGS,
-  async open({ settings, clock, signal, offsets, send, tell }) {
+  async open(context) {
+    const { settings, clock, signal, allowedPaths } = context;
+    const patterns = settings.file.map((path) => resolve(path));
+    // The rotated copies of a file that is named without a wildcard are beside it.
+    const roots = patterns
+      .map((pattern) => patternRoot(pattern))
+      .flatMap((root) => (root.endsWith('/') ? root : [root, dirname(canonicalPath(root))]));
     const follower = new LogFollower({
       reader: {
-        disk: new NodeDisk(),
+        files: nodeLogFiles({ roots: settings['follow.symlinks'] ? undefined : roots, allowedPaths }),
         now: () => clock.monotonic(),
         buffer: new Uint8Array(settings['max.line.bytes']),
-        tell,
-        take: linesTaker(settings, send, tell),
+        log: context.tell,
+        ...lineSender(context),
       },
-      offsets: await offsets(),
-      patterns: settings.file.map((path) => resolve(path)),
+      offsets: await context.offsets(),
+      patterns,
       fromEnd: settings['start.at'] === 'end',
     });
     const ended = follower.follow(settings['poll.interval.ms'], clock, signal);
@@ -50,45 +70,72 @@ export const tail = defineSource({
   },
 });
 
-/** Of a line that cannot be read. */
-const SHOWN = 200;
+/** How many characters of a rejected line a message shows. */
+const MAX_SHOWN = 200;
+/** One buffer can hold a million empty lines, and a pending send takes far more memory than its line. */
+const MAX_PENDING_SENDS = 10_000;
 
-/** Sends lines. @throws ConnectorFailure (rejects) before any of them is sent, when one is of another format and none may be */
-export function linesTaker(
-  { format, 'errors.tolerance': tolerance }: Pick<SettingsOf<typeof SETTINGS>, 'format' | 'errors.tolerance'>,
-  send: OpenedSource<typeof SETTINGS>['send'],
-  tell: (message: string) => void,
-): (path: string, bytes: Uint8Array) => Promise<void> {
-  return async (path, bytes) => {
-    const records = linesOf(bytes).flatMap((line) => {
+function lineSender({
+  settings,
+  send,
+  tell,
+}: OpenedSource<typeof SETTINGS>): Pick<LogReader, 'store' | 'rejectLongLine'> {
+  const reject = (path: string, line: string, error: unknown): void => {
+    // JSON escapes the control characters with which a line could forge log entries or drive a terminal.
+    const message = JSON.stringify(
+      `${sentence(messageOf(error))} The line starts with: ${line.slice(0, MAX_SHOWN)}`,
+    );
+    if (settings['errors.tolerance'] === 'all') return tell(`skipped a line of ${path}: ${message}`);
+    throw new ConnectorFailure(
+      `Cannot send a line of ${path}: ${message}. To skip such lines, set errors.tolerance=all.`,
+      { cause: error },
+    );
+  };
+
+  const sendLines = async (path: string, lines: readonly string[]): Promise<void> => {
+    const parsed = lines.flatMap((line): { line: string; record: SourceRecord }[] => {
       try {
-        return readLine(line, format);
+        return [{ line, record: readLine(line, settings.format) }];
       } catch (error) {
-        const why = `${path} has a line that cannot be read: ${messageOf(error)}: ${line.slice(0, SHOWN)}`;
-        if (tolerance === 'none')
-          throw new ConnectorFailure(
-            `${sentence(why)} To pass such lines over, set "errors.tolerance": all.`,
-            {
-              cause: error,
-            },
-          );
-        tell(`passed over: ${why}`);
+        reject(path, line, error);
         return [];
       }
     });
-    await Promise.all(records.map((record) => send(record)));
+    const results = await Promise.allSettled(parsed.map(({ record }) => send(record)));
+    for (const [index, result] of results.entries()) {
+      if (result.status === 'fulfilled') continue;
+      if (recordFault(result.reason) === undefined) throw result.reason;
+      // A broker rejects a whole batch for one invalid record. Sending a record alone shows whether it was that one.
+      const { line, record } = parsed[index]!;
+      await send(record).catch((error: unknown) => {
+        if (recordFault(error) === undefined) throw error;
+        reject(path, line, error);
+      });
+    }
+  };
+
+  return {
+    async store(path, bytes) {
+      const lines = decodeLines(bytes);
+      for (let start = 0; start < lines.length; start += MAX_PENDING_SENDS)
+        await sendLines(path, lines.slice(start, start + MAX_PENDING_SENDS));
+    },
+    rejectLongLine(path, start) {
+      const reason = `The line is longer than max.line.bytes (${settings['max.line.bytes']}).`;
+      reject(path, Buffer.from(start.subarray(0, MAX_SHOWN)).toString(), new Error(reason));
+    },
   };
 }
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
-/** A line that is no UTF-8 is taken for Latin-1, in which nothing is lost. */
-function linesOf(bytes: Uint8Array): readonly string[] {
-  const lines = (text: string): readonly string[] => text.replace(/\r?\n$/, '').split(/\r?\n/);
+/** A line that is not UTF-8 is decoded as Latin-1, which loses no byte. */
+function decodeLines(bytes: Uint8Array): readonly string[] {
+  const split = (text: string): readonly string[] => text.replace(/\r?\n$/, '').split(/\r?\n/);
   try {
-    return lines(utf8.decode(bytes));
+    return split(utf8.decode(bytes));
   } catch {
-    return lines(Buffer.from(bytes).toString('latin1')).map((line) => {
+    return split(Buffer.from(bytes).toString('latin1')).map((line) => {
       try {
         return utf8.decode(Buffer.from(line, 'latin1'));
       } catch {

@@ -1,0 +1,67 @@
+// Bounds the connections of an HTTP server without letting idle or slow clients lock out the others.
+//
+// `server.maxConnections` rejects new connections, so a client that opens that many and sends nothing denies service
+// to everyone. At the limit, this module instead closes the oldest waiting connection of the address that has the
+// most. A connection is waiting unless the server is processing a request that has fully arrived on it.
+//
+// Invariants: at most `maxConnections` connections are open; a request that has fully arrived gets its response.
+
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+
+interface Connection {
+  readonly socket: Socket;
+  /** The request that has no complete response yet. */
+  request?: IncomingMessage | undefined;
+}
+
+export function limitConnections(server: Server, maxConnections: number): void {
+  // An HTTPS request has a TLS socket on top of the accepted one. Both have the same remote address and port.
+  const byAddress = new Map<string, Map<number, Connection>>();
+  let count = 0;
+
+  const remove = (address: string, port: number, socket: Socket): void => {
+    const connections = byAddress.get(address);
+    if (connections?.get(port)?.socket !== socket) return;
+    connections.delete(port);
+    if (connections.size === 0) byAddress.delete(address);
+    count--;
+  };
+
+  const evict = (): void => {
+    let victim: { address: string; port: number; socket: Socket; held: number } | undefined;
+    for (const [address, connections] of byAddress) {
+      if (victim !== undefined && connections.size <= victim.held) continue;
+      const waiting = connections.entries().find(([, { request }]) => request?.complete !== true);
+      if (waiting !== undefined)
+        victim = { address, port: waiting[0], socket: waiting[1].socket, held: connections.size };
+    }
+    // The connection that was just accepted is waiting, so there is always one.
+    remove(victim!.address, victim!.port, victim!.socket);
+    victim!.socket.destroy();
+  };
+
+  server.on('connection', (socket: Socket) => {
+    const { remoteAddress: address, remotePort: port } = socket;
+    if (address === undefined || port === undefined) {
+      socket.destroy();
+      return;
+    }
+    const previous = byAddress.get(address)?.get(port)?.socket;
+    if (previous !== undefined) remove(address, port, previous.destroy());
+    byAddress.set(address, (byAddress.get(address) ?? new Map<number, Connection>()).set(port, { socket }));
+    socket.once('close', () => remove(address, port, socket));
+    if (++count > maxConnections) evict();
+  });
+
+  server.on('request', (request: IncomingMessage, response: ServerResponse) => {
+    const { remoteAddress = '', remotePort = 0 } = request.socket;
+    const connection = byAddress.get(remoteAddress)?.get(remotePort);
+    if (connection === undefined) return;
+    connection.request = request;
+    // 'prefinish' is emitted by end(). 'finish' would never come for a client that does not read the response.
+    response.once('prefinish', () => {
+      if (connection.request === request) connection.request = undefined;
+    });
+  });
+}

@@ -1,0 +1,124 @@
+// Limits what a connector's config may reach on the machine that runs it: environment variables, files with
+// secrets, and local paths.
+//
+// `connect run` trusts its config file, so it has no allowlists. A worker receives configs over REST, so it allows
+// nothing that its operator has not listed.
+//
+// Invariants:
+// - A sink cannot write over a plugin, with or without allowlists. That would turn records into code.
+// - On a worker, no connector can read or write a secret except through a config provider.
+
+import { isAllowedPath } from '@moldau/primitives/allowed-paths.ts';
+import {
+  ConfigProviderError,
+  type ConfigProvider,
+  type ConfigProviders,
+  directoryProvider,
+  type Environment,
+  envProvider,
+  fileProvider,
+  namePattern,
+} from '@moldau/primitives/config-providers.ts';
+import type { ConnectorDefinition } from './connector.ts';
+import { type GivenSettings, SettingsError } from './settings/check-settings.ts';
+import type { Settings, SettingsOf } from './settings/setting.ts';
+
+/** What the connectors of a worker may use. Each list is empty by default. */
+export interface Allowlists {
+  /** Directories and files that connectors may read or write, for example with `files`, `lines` and `tail`. */
+  readonly paths?: readonly string[];
+  /** Regular expressions for the whole names of the variables that `${env:NAME}` may read. */
+  readonly env?: readonly string[];
+  /** Directories and files that `${file:...}` and `${directory:...}` may read. */
+  readonly secretPaths?: readonly string[];
+}
+
+export interface ConnectorAccess {
+  readonly providers: ConfigProviders;
+  /** Undefined allows every path. */
+  readonly allowedPaths: readonly string[] | undefined;
+  /** Files that no sink may overwrite. */
+  readonly protectedPaths: readonly string[];
+  /** True if the author of the config must not learn the values of its placeholders. */
+  readonly hidesResolvedValues: boolean;
+}
+
+/** Access for a config that the operator of this process wrote. */
+export function trustedAccess(
+  environment: Environment,
+  protectedPaths: readonly string[] = [],
+): ConnectorAccess {
+  const providers = new Map([
+    ['env', envProvider(environment)],
+    ['file', fileProvider()],
+    ['directory', directoryProvider()],
+  ]);
+  return { providers, allowedPaths: undefined, protectedPaths, hidesResolvedValues: false };
+}
+
+/**
+ * Access for configs that arrive over REST.
+ * @throws SettingsError if a pattern is invalid, or if an allowed path exposes a secret or a protected path
+ */
+export function workerAccess(
+  environment: Environment,
+  { paths = [], env = [], secretPaths = [] }: Allowlists,
+  protectedPaths: readonly string[],
+): ConnectorAccess {
+  const problems = paths.flatMap((path) =>
+    [
+      ...[...protectedPaths, ...secretPaths].filter((other) => isAllowedPath(other, [path])),
+      ...secretPaths.filter((other) => isAllowedPath(path, [other])),
+    ].map(
+      (other) =>
+        `The allowed path ${path} overlaps ${other}, which holds code or secrets. Allow a separate directory.`,
+    ),
+  );
+  if (problems.length > 0) throw new SettingsError([...new Set(problems)]);
+  let names: RegExp;
+  try {
+    names = namePattern(env.join('|') || '(?!)');
+  } catch (error) {
+    throw new SettingsError([(error as Error).message]);
+  }
+  const providers = new Map([
+    ['env', namingFlag('--allow-env', envProvider(environment, names))],
+    ['file', namingFlag('--allow-secret-path', fileProvider(secretPaths))],
+    ['directory', namingFlag('--allow-secret-path', directoryProvider(secretPaths))],
+  ]);
+  return { providers, allowedPaths: paths, protectedPaths, hidesResolvedValues: true };
+}
+
+function namingFlag(flag: string, provider: ConfigProvider): ConfigProvider {
+  return (reference) => {
+    try {
+      return provider(reference);
+    } catch (error) {
+      if (!(error instanceof ConfigProviderError)) throw error;
+      throw new ConfigProviderError(`${error.message} (a worker reads only what its ${flag} flags list)`);
+    }
+  };
+}
+
+/** Checks the local paths in a parsed config. Default values are exempt, because the config did not choose them. */
+export function pathProblems(
+  definition: ConnectorDefinition,
+  settings: SettingsOf<Settings>,
+  given: GivenSettings,
+  { allowedPaths, protectedPaths }: ConnectorAccess,
+): readonly string[] {
+  return Object.entries(definition.settings).flatMap(([name, { localPaths }]) => {
+    if (localPaths === undefined || given[name] === undefined || settings[name] === undefined) return [];
+    return localPaths.of(settings[name]).flatMap((path) => {
+      if (path.includes('\0')) return `"${name}" contains a NUL character.`;
+      if (allowedPaths !== undefined && !isAllowedPath(path, allowedPaths))
+        return `"${name}" uses ${path}, which this worker does not allow. Start the worker with --allow-path.`;
+      const plugin = localPaths.writes
+        ? protectedPaths.find((each) => isAllowedPath(each, [path]))
+        : undefined;
+      return plugin === undefined
+        ? []
+        : `"${name}" would let the sink overwrite ${plugin}. Use another path.`;
+    });
+  });
+}

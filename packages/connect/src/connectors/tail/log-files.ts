@@ -1,0 +1,133 @@
+// Finds and opens the files that `tail` follows. Patterns look like `/var/log/nginx/*.log` or
+// `/srv/*/logs/access.log`.
+//
+// A log directory is often writable by the application that logs into it, so its entries are untrusted. One may be a
+// FIFO, whose open() blocks forever, or a symbolic link to a file that the application could not read itself.
+//
+// Invariants: opening never blocks; only regular files are read; the location check applies to the file that was
+// opened, so replacing a file with a link between the check and the open gains nothing.
+
+import { constants } from 'node:fs';
+import { open, realpath, stat } from 'node:fs/promises';
+import { matchesGlob } from 'node:path/posix';
+import { isAllowedPath } from '@moldau/primitives/allowed-paths.ts';
+import type { Disk, DiskFile } from '@moldau/runtime';
+import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
+
+export type LogFile = Pick<DiskFile, 'read' | 'size' | 'close'>;
+
+export interface LogFiles extends Pick<Disk, 'list' | 'exists'> {
+  /** Resolves to undefined if there is no such file. Rejects if the file cannot or must not be read. */
+  open(path: string): Promise<LogFile | undefined>;
+  /** Resolves symbolic links. Returns `path` itself if that fails. */
+  realPath(path: string): Promise<string>;
+}
+
+const WILDCARD = /[*?[{]/;
+
+/** Returns the part of a pattern before the first path segment with a wildcard. */
+export function patternRoot(pattern: string): string {
+  const wildcard = pattern.search(WILDCARD);
+  return wildcard < 0 ? pattern : pattern.slice(0, pattern.lastIndexOf('/', wildcard) + 1) || '.';
+}
+
+export interface LogLocations {
+  /** A file must be inside one of these after its links are resolved. Undefined follows every link. */
+  readonly roots: readonly string[] | undefined;
+  /** The worker's allowlist. Undefined allows every path. */
+  readonly allowedPaths: readonly string[] | undefined;
+}
+
+export function nodeLogFiles({ roots, allowedPaths }: LogLocations): LogFiles {
+  const disk = new NodeDisk();
+  const check = (path: string, real: string): void => {
+    if (allowedPaths !== undefined && !isAllowedPath(real, allowedPaths))
+      throw new Error(`${path} is outside the paths that this worker allows (--allow-path).`);
+    if (roots !== undefined && !isAllowedPath(real, roots))
+      throw new Error(`${path} links to a file outside its pattern. To read it, set follow.symlinks=true.`);
+  };
+  return {
+    list: (path) => disk.list(path),
+    exists: (path) => disk.exists(path),
+    realPath: (path) => realpath(path).catch(() => path),
+    async open(path) {
+      try {
+        const real = await realpath(path);
+        check(path, real);
+        // Opening a FIFO, even without blocking, would wake its writer.
+        const checked = await stat(real, { bigint: true });
+        if (!checked.isFile()) throw new Error(`${path} is not a regular file.`);
+        const handle = await open(real, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOFOLLOW);
+        try {
+          // Linux knows the location of an open file. Elsewhere, resolving the path again narrows the race.
+          check(path, await realpath(process.platform === 'linux' ? `/proc/self/fd/${handle.fd}` : real));
+          if (!(await handle.stat()).isFile()) throw new Error(`${path} is not a regular file.`);
+        } catch (error) {
+          await handle.close();
+          throw error;
+        }
+        return {
+          read: async (target, position) => (await handle.read(target, 0, target.length, position)).bytesRead,
+          size: async () => (await handle.stat()).size,
+          close: () => handle.close(),
+        };
+      } catch (error) {
+        const { code } = error as NodeJS.ErrnoException;
+        if (code === 'ENOENT' || code === 'ENOTDIR') return undefined;
+        throw error;
+      }
+    },
+  };
+}
+
+/**
+ * Returns the paths that match the patterns, sorted. If several of them lead to one file, as `current.log` and its
+ * target do, only one is returned: the file's own path if it matches.
+ *
+ * @param onError receives each directory that cannot be listed
+ */
+export async function findFiles(
+  files: LogFiles,
+  patterns: readonly string[],
+  onError: (directory: string, error: unknown) => void,
+): Promise<readonly string[]> {
+  const byRealPath = new Map<string, string>();
+  const matches: string[] = [];
+  for (const pattern of patterns) matches.push(...(await expand(files, pattern.split('/'), onError)));
+  for (const path of matches.sort()) {
+    const real = await files.realPath(path);
+    const isLink = !real.endsWith(path.slice(path.lastIndexOf('/')));
+    if (!byRealPath.has(real) || !isLink) byRealPath.set(real, path);
+  }
+  return [...byRealPath.values()].sort();
+}
+
+async function expand(
+  files: LogFiles,
+  segments: readonly string[],
+  onError: (directory: string, error: unknown) => void,
+): Promise<readonly string[]> {
+  const list = async (directory: string): ReturnType<Disk['list']> => {
+    try {
+      // The trailing slash makes a path that is not a directory count as missing.
+      return (await files.exists(`${directory}/`)) ? await files.list(directory || '/') : [];
+    } catch (error) {
+      onError(directory, error);
+      return [];
+    }
+  };
+  // Patterns are absolute, so the first segment is empty.
+  let paths = [segments[0]!];
+  for (const [index, segment] of segments.entries().drop(1)) {
+    const excluded = index === segments.length - 1 ? 'directory' : 'file';
+    const next: string[] = [];
+    for (const directory of paths) {
+      if (!WILDCARD.test(segment)) next.push(`${directory}/${segment}`);
+      else
+        for (const { name, kind } of await list(directory))
+          if (kind !== excluded && matchesGlob(name, segment)) next.push(`${directory}/${name}`);
+    }
+    paths = next;
+  }
+  return paths;
+}

@@ -1,0 +1,34 @@
+// Keeps a stored secret from following a connector to another destination.
+//
+// The REST API never shows a secret, but a request can keep one: PUT sends `********`, PATCH omits the key, and a
+// connector inherits the worker's converter configs. If the same request could change the URL, the connector would
+// deliver the secret to a server that the caller controls.
+//
+// Invariants: the test for a destination config is deliberately broad, because it must cover plugins too. A false
+// match costs the caller only sending the secret again.
+
+import { type GivenSettings, settingText } from './check-settings.ts';
+
+/** Names of configs that choose where a connector connects, or how it authenticates the server. */
+const DESTINATION =
+  /(?:^|[._-])(?:ur[li]s?|hosts?|hostname|port|endpoint|address|servers?|proxy|region|bucket|ssl|tls|protocol)(?:$|[._-])/i;
+const CONVERTER = /^(?:key|value)\.converter(?=$|\.)/;
+
+/**
+ * Returns a config that differs between `before` and `after` and decides where `secret` is sent. A converter's
+ * secret depends only on that converter's configs.
+ */
+export function changedDestination(
+  secret: string,
+  before: GivenSettings,
+  after: GivenSettings,
+): string | undefined {
+  const scope = CONVERTER.exec(secret)?.[0];
+  return [...Object.keys(before), ...Object.keys(after)].find((name) => {
+    if (CONVERTER.exec(name)?.[0] !== scope || /^(?:transforms|predicates)\./.test(name)) return false;
+    const values = [settingText(before[name]), settingText(after[name])];
+    if (values[0] === values[1]) return false;
+    const choosesClass = name === (scope ?? 'connector.class');
+    return choosesClass || DESTINATION.test(name) || values.some((value) => value?.includes('://'));
+  });
+}
