@@ -4,11 +4,18 @@ import { newConsumerGroupHeartbeatRequest } from '@moldau/protocol/generated/con
 import { errorName } from '@moldau/protocol/generated/errors.ts';
 import { newSyncGroupRequest } from '@moldau/protocol/generated/sync-group.ts';
 import { CoordinatorWorld } from '../coordinator-world.ts';
+import { readAssignment } from './embedded-protocol.ts';
 
-async function joinConsumer(world: CoordinatorWorld, groupId: string, memberId: string) {
+async function joinConsumer(
+  world: CoordinatorWorld,
+  groupId: string,
+  memberId: string,
+  instanceId: string | null = null,
+) {
   const request = newConsumerGroupHeartbeatRequest({
     groupId,
     memberId,
+    instanceId,
     rebalanceTimeoutMs: 10_000,
     subscribedTopicNames: ['orders'],
     topicPartitions: [],
@@ -30,7 +37,7 @@ test('gives a classic member an id before validating its subscription', async ()
   const { errorCode, memberId } = await world.durably(world.join(request));
   assert.equal(errorName(errorCode), 'MEMBER_ID_REQUIRED');
   const second = await world.durably(world.join({ ...request, memberId }));
-  assert.equal(errorName(second.errorCode), 'INCONSISTENT_GROUP_PROTOCOL');
+  assert.deepEqual([errorName(second.errorCode), second.memberId], ['INCONSISTENT_GROUP_PROTOCOL', '']);
 });
 
 test('keeps the configured heartbeat interval for a member that waits for a classic member', async () => {
@@ -51,3 +58,24 @@ test('keeps the configured heartbeat interval for a member that waits for a clas
   const response = await joinConsumer(world, 'g', 'b');
   assert.deepEqual([response.assignment?.topicPartitions, response.heartbeatIntervalMs], [[], 5_000]);
 });
+
+for (const [isReconciled, expected] of [
+  [true, 'NONE'],
+  [false, 'REBALANCE_IN_PROGRESS'],
+] as const) {
+  test(`a downgrade by static member replacement rebalances only if needed (reconciled: ${isReconciled})`, async () => {
+    const world = await CoordinatorWorld.start();
+    await joinConsumer(world, 'g', 'a', 'instance');
+    if (!isReconciled) await world.durably(world.join({ groupInstanceId: 'other' }));
+    const { errorCode, memberId, generationId } = await world.durably(
+      world.join({ groupInstanceId: 'instance' }),
+    );
+    assert.equal(errorName(errorCode), 'NONE');
+    await world.restart();
+    const sync = newSyncGroupRequest({ groupId: 'g', memberId, generationId, groupInstanceId: 'instance' });
+    const response = await world.durably(world.coordinator.syncGroup(sync, world.client(3)));
+    assert.equal(errorName(response.errorCode), expected);
+    const partitions = isReconciled ? readAssignment(response.assignment)?.assignedPartitions : undefined;
+    assert.deepEqual(partitions, isReconciled ? [{ topic: 'orders', partitions: [0, 1, 2] }] : undefined);
+  });
+}

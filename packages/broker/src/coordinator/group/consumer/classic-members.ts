@@ -32,7 +32,7 @@ export function classicJoin(
   const { settings, context } = transition;
   const isUnknown = request.memberId === '';
   const memberId = isUnknown ? newUuid(context.random) : request.memberId;
-  const failed = (error: ErrorName): JoinAnswer => ({ error, memberId: request.memberId });
+  const failed = (error: ErrorName): JoinAnswer => ({ error, memberId: '' });
   if (settings.consumer.migrationPolicy === 'disabled') return failed('INCONSISTENT_GROUP_PROTOCOL');
   if (transition.size >= settings.consumer.maxSize && transition.member(memberId) === undefined)
     return failed('GROUP_MAX_SIZE_REACHED');

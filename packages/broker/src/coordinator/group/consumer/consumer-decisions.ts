@@ -83,9 +83,12 @@ export function decideClassicJoin(
   const joined = classicJoin(transition, request, !state.consumers.hasSeen(group.groupId, version));
   if (joined.error !== undefined) return answer(context, joined);
   if (!state.hasRoomFor(transition.growth())) return answer(context, { error: NO_ROOM.error, memberId: '' });
-  // It took the place of the last member of the new protocol.
-  const classic = downgrade(transition, new Set(), joined.memberId);
-  if (classic !== undefined) return decisionOf(classic, undefined);
+  // The member may have replaced the last member of the consumer protocol.
+  const classic = downgrade(transition, new Set());
+  if (classic !== undefined) {
+    classic.reply({ ...joined, generationId: classic.group.generationId });
+    return decisionOf(classic, undefined);
+  }
   transition.reply(joined);
   return decided(transition, { version, groupEpoch: transition.epochs.groupEpoch });
 }

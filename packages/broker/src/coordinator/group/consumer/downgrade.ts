@@ -1,24 +1,23 @@
-// A consumer group becomes a classic one again when the last member of the new protocol has gone and others are left. They join again, as in any rebalance of
-// a classic group.
+// Converts a consumer group back to a classic group when only classic members remain.
+//
+// Invariants: the classic group skips the rebalance only if every member already owns its target assignment.
 import { emptyGroup, selectProtocol, type ClassicGroup } from '../classic-group.ts';
 import { CONSUMER_PROTOCOL_TYPE, subscribedTopics } from '../consumer-subscription.ts';
 import { GroupMembers } from '../group-members.ts';
 import { GroupTransition } from '../group-transition.ts';
 import { prepareRebalance } from '../rebalance.ts';
 import { consumerGroupTombstones } from './consumer-deletion.ts';
-import type { ConsumerMember } from './consumer-member.ts';
+import { isReconciledTo, type ConsumerMember } from './consumer-member.ts';
 import type { ConsumerTransition } from './consumer-transition.ts';
 import { writeAssignment } from './embedded-protocol.ts';
 
 /**
- * The group as a classic one; undefined when it is to stay what it is.
- * @param gone members that leave
- * @param joining the member whose JoinGroup request is decided on
+ * Returns the classic group, or undefined if the group must remain a consumer group.
+ * @param gone the members that leave. Empty if a classic member replaces a static member.
  */
 export function downgrade(
   transition: ConsumerTransition,
   gone: ReadonlySet<string>,
-  joining?: string,
 ): GroupTransition | undefined {
   const { context, settings, groupId, epochs } = transition;
   const { migrationPolicy } = settings.consumer;
@@ -35,12 +34,16 @@ export function downgrade(
     generationId: epochs.groupEpoch,
     protocolType: CONSUMER_PROTOCOL_TYPE,
     leaderId: members[0]?.memberId ?? null,
-    members: GroupMembers.of(members.map((member) => classicMember(transition, member, joining))),
+    members: GroupMembers.of(members.map((member) => classicMember(transition, member))),
   };
   const named = { ...group, protocolName: selectProtocol(group) ?? null };
   classic.update({ ...named, subscribedTopics: subscribedTopics(named) });
   for (const { memberId, sessionTimeoutMs } of classic.group.members.values())
     classic.startSession(memberId, sessionTimeoutMs);
+  if (gone.size === 0 && members.every((member) => isReconciledTo(member, epochs.groupEpoch))) {
+    classic.store();
+    return classic;
+  }
   prepareRebalance(classic);
   classic.storeRebalancing();
   return classic;
@@ -49,7 +52,6 @@ export function downgrade(
 const classicMember = (
   transition: ConsumerTransition,
   { memberId, groupInstanceId, clientId, clientHost, rebalanceTimeoutMs, classic }: ConsumerMember,
-  joining: string | undefined,
 ) => {
   const { sessionTimeoutMs = 0, protocols = [] } = classic ?? {};
   const subscription = protocols[0]?.metadata ?? new Uint8Array(2);
@@ -63,7 +65,7 @@ const classicMember = (
     protocols,
     assignment: writeAssignment(transition.topics, transition.target(memberId), subscription),
     isNew: false,
-    awaitingJoin: memberId === joining ? transition.context.reply : undefined,
+    awaitingJoin: undefined,
     awaitingSync: undefined,
   };
 };
