@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { API_SECTIONS } from './api-table.ts';
+import { CONFORMANCE_SECTIONS } from './conformance-table.ts';
 import { CONNECTOR_SECTIONS, REST_SECTIONS } from './connector-tables.ts';
 import { MEMORY_SECTIONS } from './memory-table.ts';
 import { replaceSection } from './replace-section.ts';
@@ -13,7 +14,7 @@ import { STORAGE_SECTIONS } from './storage-limits.ts';
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const PAGES: Readonly<Record<string, Readonly<Record<string, () => string>>>> = {
   'docs/configuration.md': SETTINGS_SECTIONS,
-  'docs/compatibility.md': API_SECTIONS,
+  'docs/compatibility.md': { ...API_SECTIONS, ...CONFORMANCE_SECTIONS },
   'docs/connect/from-kafka-connect.md': REST_SECTIONS,
   'docs/connect/settings.md': CONNECTOR_SECTIONS,
   'docs/operations.md': { ...MEMORY_SECTIONS, ...STORAGE_SECTIONS },
