@@ -16,6 +16,7 @@ import {
   toBigInt,
   toDouble,
 } from './exact-number.ts';
+import { ValueBudget } from './limits.ts';
 import {
   decimalValue,
   isDecimal,
@@ -32,11 +33,9 @@ interface Mode {
   readonly payload: boolean;
   /** Whether an explicit null becomes the default. An absent field always does. */
   readonly replaceNull: boolean;
+  /** Absent fields and defaults make the result larger than the input. */
+  readonly budget: ValueBudget;
 }
-
-const VALUE: Mode = { payload: false, replaceNull: false };
-const PAYLOAD: Mode = { payload: true, replaceNull: false };
-const PAYLOAD_WITH_DEFAULTS: Mode = { payload: true, replaceNull: true };
 
 const INTEGER_BITS = { int8: 8, int16: 16, int32: 32, int64: 64 } as const;
 const NON_FINITE = new Set<unknown>(['NaN', 'Infinity', '-Infinity']);
@@ -49,7 +48,9 @@ const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
  * @throws DataError if the schema cannot hold the value exactly
  */
 export function conform(schema: DataSchema | undefined, value: unknown): unknown {
-  return schema === undefined ? value : convert(schema, value, VALUE);
+  return schema === undefined
+    ? value
+    : convert(schema, value, { payload: false, replaceNull: false, budget: new ValueBudget() });
 }
 
 /**
@@ -58,10 +59,13 @@ export function conform(schema: DataSchema | undefined, value: unknown): unknown
  * @param replaceNull whether null becomes the schema's default (`replace.null.with.default`)
  * @throws DataError if the payload does not match the schema
  */
-export function fromPayload(schema: DataSchema | undefined, payload: unknown, replaceNull = true): unknown {
-  return schema === undefined
-    ? payload
-    : convert(schema, payload, replaceNull ? PAYLOAD_WITH_DEFAULTS : PAYLOAD);
+export function fromPayload(
+  schema: DataSchema | undefined,
+  payload: unknown,
+  replaceNull = true,
+  budget = new ValueBudget(),
+): unknown {
+  return schema === undefined ? payload : convert(schema, payload, { payload: true, replaceNull, budget });
 }
 
 export function hasDefault(schema: DataSchema): boolean {
@@ -69,9 +73,16 @@ export function hasDefault(schema: DataSchema): boolean {
 }
 
 /** Returns the schema's default value, or undefined if it has none. The result is shared: do not modify it. */
-export const defaultOf: (schema: DataSchema) => unknown = remembered((schema) =>
-  hasDefault(schema) ? convert(schema, schema.default, PAYLOAD) : undefined,
-);
+export function defaultOf(schema: DataSchema): unknown {
+  return hasDefault(schema) ? decodedDefault(schema).value : undefined;
+}
+
+const decodedDefault = remembered((schema): { readonly value: unknown; readonly size: number } => {
+  const budget = new ValueBudget();
+  budget.reserveText(JSON.stringify(schema.default).length);
+  const value = convert(schema, schema.default, { payload: true, replaceNull: false, budget });
+  return { value, size: budget.used };
+});
 
 /** Returns an integer in the model's representation. @throws DataError if it is outside the type's range */
 export function integerOf(type: keyof typeof INTEGER_BITS, value: unknown): unknown {
@@ -137,32 +148,43 @@ export function mapFields(
 
 const fieldNames = remembered(({ fields = [] }) => new Set(fields.map(({ field }) => field)));
 
-/** Sources may send instances of their own classes as structs. */
-function isFieldHolder(value: unknown): value is object {
+const namesLength = remembered(({ fields = [] }) => fields.reduce((sum, { field }) => sum + field.length, 0));
+
+/** Like isPlainObject(), but also true for instances of classes, which sources may send as structs. */
+export function isFieldHolder(value: unknown): value is object {
   return isPlainObject(value) || Object.prototype.toString.call(value) === '[object Object]';
 }
 
 function convert(schema: DataSchema, value: unknown, mode: Mode): unknown {
   if (value === undefined || value === null) {
     const optional = schema.optional === true;
-    if (hasDefault(schema) && (mode.replaceNull || value === undefined || !optional))
+    if (hasDefault(schema) && (mode.replaceNull || value === undefined || !optional)) {
+      mode.budget.reserve(decodedDefault(schema).size);
       return defaultOf(schema);
+    }
     if (optional) return null;
     throw new DataError(`A value of type ${schema.type} is required, but it is null or missing.`);
   }
   if (schema.name !== undefined) {
-    if (isDecimal(schema))
-      return mode.payload && typeof value === 'string'
-        ? fromUnscaled(bigIntFromBytes(fromBase64(value)), scaleOf(schema))
-        : decimalValue(schema, value);
+    if (isDecimal(schema)) {
+      const decimal =
+        mode.payload && typeof value === 'string'
+          ? fromUnscaled(bigIntFromBytes(fromBase64(value)), scaleOf(schema))
+          : decimalValue(schema, value);
+      mode.budget.reserveText(decimal.digits.length);
+      return decimal;
+    }
     // Text is kept as it is, because Debezium also sends "infinity" and offsets.
     if (temporalTypeOf(schema) !== undefined && !(schema.type === 'string' && typeof value === 'string'))
       return temporalOf(schema, value);
   }
   switch (schema.type) {
     case 'struct':
+      mode.budget.reserve(schema.fields?.length ?? 0);
+      mode.budget.reserveText(namesLength(schema));
       return mapFields(schema, value, (field, each) => convert(field, each, mode));
     case 'array':
+      if (Array.isArray(value)) mode.budget.reserve(value.length);
       return mapItems(value, (item) => convert(schema.items!, item, mode));
     case 'map':
       return mapOf(schema, value, mode);

@@ -11,12 +11,11 @@ export const MAX_DEPTH = 200;
 export const MAX_VALUES = 1_000_000;
 /** Maximum number of digits of a number, and maximum magnitude of its scale or exponent. */
 export const MAX_DIGITS = 1000;
-/** Maximum number of types in a schema, after named types are expanded. */
-export const MAX_SCHEMA_NODES = 100_000;
 
 /** Allows for values that take no bytes, such as Avro nulls and absent Protobuf fields. */
 const BASE_VALUES = 4096;
 const VALUES_PER_BYTE = 32;
+const CHARACTERS_PER_VALUE = 32;
 
 /** @throws DataError if `depth` exceeds MAX_DEPTH */
 export function checkDepth(depth: number): void {
@@ -31,8 +30,18 @@ export class ValueBudget {
   readonly #limit: number;
   #used = 0;
 
-  constructor(encodedBytes: number) {
+  /** @param encodedBytes the encoded size. Without it, the limit is MAX_VALUES. */
+  constructor(encodedBytes = Infinity) {
     this.#limit = Math.min(MAX_VALUES, BASE_VALUES + VALUES_PER_BYTE * encodedBytes);
+  }
+
+  get used(): number {
+    return this.#used;
+  }
+
+  /** Counts text that is not in the encoded record, such as a field name or a decimal's padding. */
+  reserveText(length: number): void {
+    this.reserve(Math.floor(length / CHARACTERS_PER_VALUE));
   }
 
   /** @throws DataError if `count` more values exceed the limit */
