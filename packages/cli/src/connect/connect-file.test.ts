@@ -25,3 +25,20 @@ void test('says what is wrong with a file', () => {
   refused('brokers: a\nconnectors: { archive: {} }', /"brokers" stands beside/);
   refused('a: b: c', /is no YAML/);
 });
+
+void test('reads a bare config, repeated JSON keys, and continued .properties lines', () => {
+  const json = '{ "_comment": "a", "connector.class": "files", "_comment": "b" }';
+  assert.deepEqual(parseConnectFile(json, 'dir/archive.json'), {
+    archive: { _comment: 'b', 'connector.class': 'files' },
+  });
+  assert.deepEqual(parseConnectFile('name=a\ntopics=one,\\\n  two \nx=\\\\d\\u00e4', 'a.properties'), {
+    a: { name: 'a', topics: 'one,two', x: '\\dä' },
+  });
+});
+
+void test('keeps the text of values that look like numbers', () => {
+  const yaml = 'connectors: { a: { password: 007, id: 12345678901234567890, on: true, none: null } }';
+  assert.deepEqual(parseConnectFile(yaml, 'a.yaml'), {
+    a: { password: '007', id: '12345678901234567890', on: 'true', none: null },
+  });
+});

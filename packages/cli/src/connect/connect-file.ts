@@ -1,4 +1,4 @@
-// A file that says which connectors run:
+// Reads a file of connector configs:
 //
 //   connectors:
 //     archive:
@@ -6,9 +6,13 @@
 //       topics: clicks
 //       folder: ./archive
 //
-// or one connector as Kafka Connect's tools have it: { "name": "archive", "config": { … } }, or its .properties. JSON is YAML too.
+// It also reads one connector in any form that Kafka Connect's tools use: `{ "name": ..., "config": { ... } }`, a bare
+// config object, or a .properties file.
+//
+// Invariants: a scalar keeps its text. YAML would otherwise turn the password `007` into `7`.
 
 import { readFileSync } from 'node:fs';
+import { parse as parsePath } from 'node:path';
 import type { GivenSettings } from '@moldau/connect/settings/check-settings.ts';
 import { parseProperties } from '@moldau/primitives/properties.ts';
 import { parse } from 'yaml';
@@ -39,8 +43,11 @@ export function parseConnectFile(text: string, file: string): Readonly<Record<st
     if (none !== undefined) throw usageFailure(`${file}: connector ${none[0]} has no settings below it.`);
     return content.connectors as Record<string, GivenSettings>;
   }
-  if (isObject(content) && typeof content.name === 'string')
-    return { [content.name]: isObject(content.config) ? content.config : content };
+  const config = isObject(content) && isObject(content.config) ? content.config : content;
+  if (isObject(content) && isObject(config) && (content.name !== undefined || 'connector.class' in config)) {
+    const name = [content.name, config.name].find((each) => typeof each === 'string');
+    return { [name ?? (file === '-' ? 'connector' : parsePath(file).name)]: config };
+  }
   throw usageFailure(
     `${file} has no "connectors:" with their names below it.`,
     'For example: connectors: { archive: { connector.class: files, topics: clicks, folder: ./archive } }',
@@ -56,7 +63,12 @@ function properties(text: string, file: string): unknown {
 
 function yaml(text: string, file: string): unknown {
   try {
-    return parse(text);
+    // JSON permits repeated keys, and Kafka Connect's users repeat "_comment". The last value applies.
+    return parse(text, {
+      schema: 'failsafe',
+      customTags: ['null'],
+      uniqueKeys: !text.trimStart().startsWith('{'),
+    });
   } catch (error) {
     throw usageFailure(`${file} is no YAML: ${(error as Error).message}`);
   }

@@ -1,4 +1,4 @@
-// Tells a source whether a failed send is the record's fault. Sending such a record again cannot succeed.
+// Decides whether a failed send is the record's fault. Sending such a record again cannot succeed.
 
 import { KafkaError } from '@moldau/client';
 import { DataError } from '../data/data-error.ts';
