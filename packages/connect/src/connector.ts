@@ -28,6 +28,8 @@ import type { SourceOffsets } from './source/source-offsets.ts';
 
 /** A record on its way to a target. */
 export interface SinkRecord extends TopicPartition {
+  /** The topic that the record was read from, if a transform has changed `topic`. */
+  readonly originalTopic?: string | undefined;
   readonly offset: number;
   /** ms since 1970; -1 for none. */
   readonly timestamp: number;
@@ -101,8 +103,25 @@ export interface Opened<S extends Settings> {
   readonly settings: SettingsOf<S>;
   readonly clock: Clock;
   readonly random: Random;
-  /** For the log. */
-  readonly tell: (message: string) => void;
+  /** Writes to the log. The default level is `info`. */
+  readonly tell: (message: string, level?: 'info' | 'warn') => void;
+}
+
+export interface OpenedSink<S extends Settings> extends Opened<S> {
+  /**
+   * Produces a record to the cluster that the sink reads, such as a delivery report.
+   *
+   * @throws RetriableError if the cluster is unavailable, or ConnectorFailure if it rejects the record
+   */
+  readonly produce: (topic: string, record: { value: Uint8Array; headers: HeadersToSend }) => Promise<void>;
+}
+
+/** How a RetriableError is retried. `errors.retry.timeout` applies in addition. */
+export interface RetryPolicy {
+  /** Consecutive retries after which the task fails. Default: unlimited. */
+  readonly maxRetries?: number | undefined;
+  /** Delay before the first retry, in ms. It doubles up to `errors.retry.delay.max.ms`. Default: 100. */
+  readonly initialBackoffMs?: number | undefined;
 }
 
 export interface SinkDefinition<S extends Settings = Settings> {
@@ -112,8 +131,18 @@ export interface SinkDefinition<S extends Settings = Settings> {
   readonly settings: S;
   /** Names that others have for such a connector, such as Java classes. */
   readonly otherNames?: readonly string[];
-  /** Settings of those others that are taken and do nothing: names to why. */
+  /**
+   * Configs of those connectors that are accepted with a warning, each with the reason why it has no effect. A
+   * name that ends with a dot is a prefix.
+   */
   readonly withoutEffect?: Readonly<Record<string, string>>;
+  /** Like `withoutEffect`, for configs that are rejected because ignoring them would change the result. */
+  readonly unsupported?: Readonly<Record<string, string>>;
+  /** Returns the defaults that depend on the class name or on other configs, as raw config values. */
+  defaults?(given: GivenSettings): GivenSettings;
+  /** Returns sentences about valid configs that have no effect in this combination. */
+  warnings?(settings: SettingsOf<S>): readonly string[];
+  retryPolicy?(settings: SettingsOf<S>): RetryPolicy;
   /** Its target knows which offsets it has: what the consumer group has committed decides nothing. */
   readonly knowsOffsets?: boolean;
   /** Its target forgets which offsets it has of these partitions, or of all, so that the consumer group's decide again. Called while the connector is stopped. */
@@ -123,7 +152,7 @@ export interface SinkDefinition<S extends Settings = Settings> {
   /** What no single setting can tell: problems as sentences. `given`: as somebody wrote them, with those of converters and transforms. */
   check?(settings: SettingsOf<S>, given: GivenSettings): readonly string[];
   /** Connects, and finds out whether the target can be used. */
-  open(opened: Opened<S>): RecordTarget | GatheringTarget | Promise<RecordTarget | GatheringTarget>;
+  open(opened: OpenedSink<S>): RecordTarget | GatheringTarget | Promise<RecordTarget | GatheringTarget>;
 }
 
 /** What a source sends. Without converters in its settings objects are sent as JSON, text as UTF-8. */

@@ -6,6 +6,7 @@ import { files } from './connectors/files.ts';
 import { hdfs } from './connectors/hdfs/hdfs.ts';
 import { httpSource } from './connectors/http/http-source.ts';
 import { lines } from './connectors/lines.ts';
+import { debeziumPostgres } from './connectors/postgres/debezium-postgres.ts';
 import { postgres } from './connectors/postgres/postgres.ts';
 import { s3 } from './connectors/s3/s3.ts';
 import { search } from './connectors/search/search.ts';
@@ -20,6 +21,7 @@ export const CONNECTORS: readonly ConnectorDefinition[] = [
   s3,
   search,
   postgres,
+  debeziumPostgres,
   webhook,
   httpSource,
   tail,

@@ -97,9 +97,10 @@ void test('a password in a URL is in no message', async () => {
     b: {
       'connector.class': 'postgres',
       topics: 'x',
-      'connection.url': 'jdbc:postgresql://localhost/shop?user=shop&password=hidden',
+      'connection.url': 'jdbc:postgresql://localhost/shop?user=shop&password=hidden&sslmode=no',
     },
   });
   assert.match(first!, /a: "url" cannot be used; it has to be/);
-  assert.match(second!, /b: "connection.url" cannot be used; it has to be .* without a user or password/);
+  assert.match(second!, /b: "connection.url" is invalid. The parameter sslmode/);
+  assert.doesNotMatch(`${first} ${second}`, /hidden/);
 });

@@ -12,6 +12,7 @@ import {
   SettingsError,
   settingText,
 } from './settings/check-settings.ts';
+import { separateForeignConfigs } from './settings/foreign-configs.ts';
 import type { Settings, SettingsOf } from './settings/setting.ts';
 import {
   SINK_SETTINGS,
@@ -121,13 +122,15 @@ function planOne(
   problems: string[],
 ): PlannedSink | PlannedSource {
   const sink = definition.kind === 'sink';
-  const given = sink ? withOwnNames(told) : told;
+  const foreign = sink ? separateForeignConfigs(definition, withOwnNames(told)) : undefined;
+  const given = foreign?.remaining ?? told;
   const before = problems.length;
+  problems.push(...(foreign?.problems ?? []).map((problem) => `${name}: ${problem}`));
   const withoutEffect = {
     ...(sink ? SINK_WITHOUT_EFFECT : SOURCE_WITHOUT_EFFECT),
     ...definition.withoutEffect,
   };
-  const passedOver: string[] = [];
+  const passedOver = [...(foreign?.warnings ?? [])];
   const passOver = hasOtherName(definition, given['connector.class'])
     ? (what: string) => void passedOver.push(what)
     : undefined;
@@ -142,6 +145,7 @@ function planOne(
       ...pathProblems(definition, all, given, access),
     ];
     problems.push(...more.map((problem) => `${name}: ${problem}`));
+    if (sink && more.length === 0) passedOver.push(...(definition.warnings?.(all) ?? []));
   }
   const { allowedPaths } = access;
   return {

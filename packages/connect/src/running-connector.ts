@@ -3,10 +3,10 @@
 // Must stay true: one that ends does not end others; `close` brings to the target what was read, as far as time allows.
 
 import { type Kafka, KafkaError, type Producer } from '@moldau/client';
-import { ConnectorFailure, type GatheringTarget, type RunningSource } from './connector.ts';
+import { ConnectorFailure, type GatheringTarget, RetriableError, type RunningSource } from './connector.ts';
 import type { PlannedSink, PlannedSource } from './planned-connectors.ts';
 import { gathering } from './sink/direct-writer.ts';
-import { messageOf, sentence } from './sink/patience.ts';
+import { isRetriableKafkaError, messageOf, sentence } from './sink/patience.ts';
 import { SinkTask } from './sink/sink-task.ts';
 import { sentRecord } from './source/sent-record.ts';
 import type { SourceOffsets } from './source/source-offsets.ts';
@@ -65,12 +65,26 @@ export function openConnector(
 
 async function openSink(
   { name, definition, common, settings, conversion }: PlannedSink,
-  { kafka, tell, firstTask = 0, sessionTimeout }: Surroundings,
+  { kafka, producer, tell, firstTask = 0, sessionTimeout }: Surroundings,
 ): Promise<RunningConnector> {
   const { clock, random } = kafka.cluster;
   const converting = conversion(clock);
   const target: GatheringTarget = gathering(
-    await definition.open({ name, settings, clock, random, tell: (message) => tell('info', message) }),
+    await definition.open({
+      name,
+      settings,
+      clock,
+      random,
+      tell: (message, level = 'info') => tell(level, message),
+      async produce(topic, record) {
+        try {
+          await producer().send(topic, { key: null, ...record });
+        } catch (cause) {
+          const Failure = isRetriableKafkaError(cause) ? RetriableError : ConnectorFailure;
+          throw new Failure(`Cannot produce to the topic ${topic}: ${messageOf(cause)}`, { cause });
+        }
+      },
+    }),
   );
   const tasks = Array.from(
     { length: common['tasks.max'] },
@@ -82,6 +96,7 @@ async function openSink(
         settings: common,
         conversion: converting,
         batchSize: definition.batchSize?.(settings) ?? 1000,
+        retryPolicy: definition.retryPolicy?.(settings),
         target,
         sessionTimeout,
         tell,
@@ -150,7 +165,7 @@ async function openSource(
     allowedPaths,
     signal: ending.signal,
     offsets,
-    tell: (message) => tell('info', message),
+    tell: (message, level = 'info') => tell(level, message),
     send: async (record) => {
       const topic = record.topic ?? common.topic;
       if (topic === undefined) throw new TypeError('the record has no topic, and the setting "topic" none');

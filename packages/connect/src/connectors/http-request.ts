@@ -32,6 +32,43 @@ export async function request(
   }
 }
 
+export interface HttpResponse {
+  readonly status: number;
+  readonly text: string;
+}
+
+/**
+ * Sends a request and reads the response body, so that a connection that breaks in the body is retried too.
+ *
+ * @param maxBytes the body is truncated to this size. Default: 256 MiB.
+ * @throws RetriableError if there is no complete response in time
+ */
+export async function exchange(
+  target: HttpTarget,
+  url: string,
+  init: RequestInit,
+  signal?: AbortSignal,
+  maxBytes = 2 ** 28,
+): Promise<HttpResponse> {
+  const response = await request(target, url, init, signal);
+  const chunks: Uint8Array[] = [];
+  let size = 0;
+  try {
+    for await (const chunk of response.body ?? []) {
+      chunks.push(chunk);
+      if ((size += chunk.length) >= maxBytes) break;
+    }
+  } catch (error) {
+    throw unreachable(target, url, (error as Error).name === 'TimeoutError', error);
+  }
+  return { status: response.status, text: Buffer.concat(chunks, Math.min(size, maxBytes)).toString() };
+}
+
+/** Why key store, trust store and proxy configs of Java connectors are rejected. */
+export const TLS_UNSUPPORTED =
+  'Java key stores and client certificates cannot be used. To trust a private CA, set NODE_EXTRA_CA_CERTS to its PEM file';
+export const PROXY_UNSUPPORTED = 'set NODE_USE_ENV_PROXY=1 and HTTPS_PROXY for the worker instead';
+
 /** What to throw when nothing answers. */
 export function unreachable(target: HttpTarget, url: string, late: boolean, cause: unknown): Error {
   const { origin } = new URL(url);

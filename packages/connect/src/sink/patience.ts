@@ -5,10 +5,10 @@
 
 import { KafkaError } from '@moldau/client';
 import type { Clock, Random } from '@moldau/runtime';
-import { ConnectorFailure, RetriableError } from '../connector.ts';
+import { ConnectorFailure, RetriableError, type RetryPolicy } from '../connector.ts';
 
 /** A retry policy. */
-export interface Patience {
+export interface Patience extends RetryPolicy {
   readonly clock: Clock;
   readonly random: Random;
   /** How long to retry, in ms. -1 means forever. */
@@ -37,12 +37,19 @@ export class Backoff {
   /**
    * Reports a failure and waits until the next attempt is due, or until the signal is aborted.
    *
-   * @throws ConnectorFailure when errors.retry.timeout has expired
+   * @throws ConnectorFailure when errors.retry.timeout has expired, or after `maxRetries` retries
    */
   async wait(error: unknown, signal: AbortSignal): Promise<void> {
     const { clock, random, lasts, longest, failed } = this.#policy;
+    const { maxRetries = Infinity, initialBackoffMs = INITIAL_BACKOFF_MS } = this.#policy;
+    if (this.#failures >= maxRetries)
+      throw new ConnectorFailure(
+        `${sentence(messageOf(error))} It was retried ${maxRetries} times, which is the configured limit.`,
+        { cause: error },
+      );
     const jitter = 0.8 + random.integer(401) / 1000;
-    const ms = Math.min(longest, INITIAL_BACKOFF_MS * 2 ** Math.min(this.#failures++, 30)) * jitter;
+    const doubled = initialBackoffMs * 2 ** Math.min(this.#failures++, 30);
+    const ms = Math.max(this.#policy.initialBackoffMs ?? 0, Math.min(longest, doubled)) * jitter;
     if (lasts >= 0 && clock.monotonic() - this.#start + ms > lasts)
       throw new ConnectorFailure(
         `${sentence(messageOf(error))} It was tried for ${lasts} ms (errors.retry.timeout).`,

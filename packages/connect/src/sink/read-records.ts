@@ -105,9 +105,10 @@ function transformed(
   });
   if (made === undefined) return undefined;
   const same = made.headers === headers;
-  return sinkRecord(
+  const result = sinkRecord(
     { ...record, topic: made.topic, headers: same ? record.headers : new HeaderList(made.headers) },
     made.key,
     made.value,
   );
+  return made.topic === topic ? result : { ...result, originalTopic: topic };
 }

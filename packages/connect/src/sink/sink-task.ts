@@ -19,6 +19,7 @@ import {
   ReadAgain,
   RetriableError,
   type SinkRecord,
+  type RetryPolicy,
 } from '../connector.ts';
 import type { Conversion } from '../plan-conversion.ts';
 import { DeadLetters, type Refused } from './dead-letters.ts';
@@ -37,6 +38,7 @@ export interface SinkTaskOptions {
   readonly settings: SinkSettings;
   readonly conversion: Conversion;
   readonly batchSize: number;
+  readonly retryPolicy?: RetryPolicy | undefined;
   readonly target: GatheringTarget;
   /** Time after which the partitions of a killed process are reassigned, in ms. Default: 10,000. */
   readonly sessionTimeout?: number | undefined;
@@ -288,6 +290,7 @@ export class SinkTask {
     return {
       clock: kafka.cluster.clock,
       random: kafka.cluster.random,
+      ...this.#options.retryPolicy,
       lasts: settings['errors.retry.timeout'],
       longest: settings['errors.retry.delay.max.ms'],
       failed: (error) => {

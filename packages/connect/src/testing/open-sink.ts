@@ -12,6 +12,8 @@ import type { GivenSettings } from '../settings/check-settings.ts';
 export interface OpenSink extends GatheringTarget {
   /** What it has told. */
   readonly told: readonly string[];
+  /** The records that it has produced, with their values as text. */
+  readonly produced: readonly { topic: string; value: string; headers: unknown }[];
   /** As when its offsets are altered or reset. */
   readonly forgetOffsets: (partitions?: readonly TopicPartition[]) => Promise<void>;
 }
@@ -23,16 +25,20 @@ export async function openSink(settings: GivenSettings): Promise<OpenSink> {
   if (planned?.kind !== 'sink') throw new TypeError('it is no sink');
   const told: string[] = [];
   const { definition, settings: checked } = planned;
+  const produced: OpenSink['produced'][number][] = [];
   const opened = {
     name: 'sink',
     settings: checked,
     clock: new NodeClock(),
     random: new NodeRandom(),
     tell: (message: string) => void told.push(message),
+    produce: async (topic: string, { value, headers }: { value: Uint8Array; headers: unknown }) =>
+      void produced.push({ topic, value: Buffer.from(value).toString(), headers }),
   };
   const sink = gathering(await definition.open(opened));
   return {
     told,
+    produced,
     forgetOffsets: async (partitions) => definition.forgetOffsets?.(opened, partitions),
     openPartition: (partition, signal) => sink.openPartition(partition, signal),
     close: async () => sink.close?.(),

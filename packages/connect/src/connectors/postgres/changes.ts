@@ -1,114 +1,154 @@
-// What records mean for tables: rows to write and rows to delete, by the rules of the well-known JDBC sink; and which of them one statement can bring.
+// Converts a record to a change of one table, following the rules of the Confluent and Debezium JDBC sinks.
 //
-// Must stay true: changes of one row happen in the order of the records; a statement has each row at most once, or PostgreSQL refuses it.
+// Invariants: every field of the record becomes a column of the change, unless the configuration excludes it.
+// Every name in a change is a valid identifier that PostgreSQL does not truncate.
 
-import type { SinkRecord } from '../../connector.ts';
-import { withTimes } from './epoch-time.ts';
-
-export type Row = Readonly<Record<string, unknown>>;
+import { RecordError, type SinkRecord } from '../../connector.ts';
+import { defaultOf, hasDefault } from '../../data/conform.ts';
+import { type Data, type DataSchema, getField, isPlainObject, remembered } from '../../data/schema.ts';
+import { checkIdentifier } from './table-definition.ts';
 
 export interface Change {
   readonly table: string;
-  readonly deletes: boolean;
-  /** What tells the row from others; empty: nothing does. */
-  readonly key: Row;
-  /** All others. */
-  readonly fields: Row;
+  readonly action: 'write' | 'delete' | 'truncate';
+  /** The primary key, by column name. Empty if there is none. */
+  readonly key: ReadonlyMap<string, Data>;
+  /** The other columns, by name. */
+  readonly fields: ReadonlyMap<string, Data>;
 }
 
 export interface ChangeRules {
-  readonly tableOf: (topic: string) => string;
-  readonly keys: 'none' | 'kafka' | 'record_key' | 'record_value';
-  /** Names of the key's columns; empty: all fields there are, or those of `kafka`. */
+  readonly tableName: (record: SinkRecord) => string;
+  readonly keyMode: 'none' | 'kafka' | 'record_key' | 'record_value';
+  /** Names of the key fields. If empty: all fields, or KAFKA_KEY_NAMES in the mode `kafka`. */
   readonly keyNames: readonly string[];
-  /** Fields of the value that are written; undefined: all. */
-  readonly only: readonly string[] | undefined;
+  /** The config that sets `keyNames`, for error messages. */
+  readonly keyNamesConfig: string;
+  /** Whether a field of the value is written. It does not apply to key fields. */
+  readonly includes: (field: string, topic: string) => boolean;
   readonly deletes: boolean;
+  /** Whether names are folded to lower case, as PostgreSQL does with unquoted identifiers. */
+  readonly foldsCase: boolean;
+  /** Whether null is replaced by the default of the field's schema. */
+  readonly replacesNull: boolean;
+  /** Assigns a logical type to a field that has none, and can convert its value. */
+  readonly retype?: (field: string, data: Data) => Data;
+  /** The column for a value that is a string instead of a struct. Undefined rejects such values. */
+  readonly stringColumn?: string | undefined;
 }
 
-export const PLACE_NAMES = ['__connect_topic', '__connect_partition', '__connect_offset'];
+export const KAFKA_KEY_NAMES = ['__connect_topic', '__connect_partition', '__connect_offset'];
 
-/** @throws TypeError when the record is no row */
-export function changeOf(record: SinkRecord, rules: ChangeRules): Change {
-  const { topic, value } = record;
-  const table = rules.tableOf(topic);
-  if (value === null) {
+const NO_COLUMNS: ReadonlyMap<string, Data> = new Map();
+
+/** @throws RecordError or DataError if the record is not a row */
+export function toChange(record: SinkRecord, rules: ChangeRules): Change {
+  const table = tableFor(record, rules);
+  if (record.value === null) {
     if (!rules.deletes)
-      throw new TypeError('its value is null; with "delete.enabled": true it deletes the row');
-    return { table, deletes: true, key: keyOf(record, rules), fields: {} };
+      throw new RecordError('The value is null. Set "delete.enabled" to true to delete the row instead.');
+    return { table, action: 'delete', key: toColumns(keyFields(record, rules), rules), fields: NO_COLUMNS };
   }
-  if (!isRow(value)) throw new TypeError('its value is no object with fields, which become columns');
-  const key = keyOf(record, rules);
-  const fields = Object.entries(withTimes(value, record.valueSchema)).filter(
-    ([name]) => !(name in key) && (rules.only === undefined || rules.only.includes(name)),
+  const keys = keyFields(record, rules);
+  const key = toColumns(keys, rules);
+  const keyNames = new Set(keys.map(([name]) => name));
+  const fields = toColumns(
+    valueFields(record, rules).filter(([name]) => !keyNames.has(name) && rules.includes(name, record.topic)),
+    rules,
   );
-  return { table, deletes: false, key, fields: Object.fromEntries(fields) };
+  for (const name of key.keys()) if (fields.has(name)) throw duplicateColumn(name);
+  return { table, action: 'write', key, fields };
 }
 
-function keyOf(record: SinkRecord, { keys, keyNames }: ChangeRules): Row {
-  const { topic, partition, offset, key, value } = record;
-  if (keys === 'none') return {};
-  if (keys === 'kafka') {
-    const [first, second, third] = keyNames.length === 0 ? PLACE_NAMES : keyNames;
-    return { [first!]: topic, [second!]: partition, [third!]: offset };
+/** @throws RecordError */
+export function tableFor(record: SinkRecord, rules: ChangeRules): string {
+  const table = foldCase(rules.tableName(record), rules);
+  const parts = table.split('.');
+  if (parts.length > 3)
+    throw new RecordError(`The table name ${JSON.stringify(table.slice(0, 100))} has more than two dots.`);
+  for (const part of parts) checkIdentifier('table', part);
+  return table;
+}
+
+/** PostgreSQL folds only ASCII letters. */
+export function foldCase(name: string, { foldsCase }: Pick<ChangeRules, 'foldsCase'>): string {
+  return foldsCase ? name.replaceAll(/[A-Z]+/g, (letters) => letters.toLowerCase()) : name;
+}
+
+type Field = readonly [name: string, data: Data];
+
+function toColumns(fields: readonly Field[], rules: ChangeRules): ReadonlyMap<string, Data> {
+  const columns = new Map<string, Data>();
+  for (const [field, data] of fields) {
+    const name = foldCase(field, rules);
+    checkIdentifier('column', name);
+    if (columns.has(name)) throw duplicateColumn(name);
+    columns.set(name, rules.retype?.(field, data) ?? data);
   }
-  const [told, schema] = keys === 'record_key' ? [key, record.keySchema] : [value, record.valueSchema];
-  if (!isRow(told)) {
-    if (told === null || keyNames.length !== 1)
-      throw new TypeError(
-        `its ${keys === 'record_key' ? 'key' : 'value'} does not say which row it is ("pk.fields")`,
+  return columns;
+}
+
+function duplicateColumn(name: string): RecordError {
+  return new RecordError(`Two fields map to the column "${name}". Quote identifiers, or rename one field.`);
+}
+
+function valueFields({ value, valueSchema }: SinkRecord, rules: ChangeRules): readonly Field[] {
+  if (isPlainObject(value)) return structFields(value, valueSchema, rules);
+  if (typeof value === 'string' && valueSchema?.type === 'string' && rules.stringColumn !== undefined)
+    return [[rules.stringColumn, { schema: valueSchema, value }]];
+  throw new RecordError('The value must be a struct or a JSON object, because its fields become columns.');
+}
+
+const fieldSchemas = remembered(({ fields = [] }) => new Map(fields.map((field) => [field.field, field])));
+
+function structFields(struct: object, schema: DataSchema | undefined, rules: ChangeRules): readonly Field[] {
+  if (schema?.type !== 'struct')
+    return Object.entries(struct).map(([name, value]) => [name, { schema: schema?.values, value }]);
+  const schemas = fieldSchemas(schema);
+  // A field that the schema lacks is written as schemaless data, so that it is not lost.
+  const names = [...schemas.keys(), ...Object.keys(struct).filter((name) => !schemas.has(name))];
+  return names.map((name) => {
+    const field = schemas.get(name);
+    const value = getField(struct, name) ?? null;
+    const replaced = value === null && rules.replacesNull && field !== undefined && hasDefault(field);
+    return [name, { schema: field, value: replaced ? defaultOf(field) : value }];
+  });
+}
+
+function keyFields(record: SinkRecord, rules: ChangeRules): readonly Field[] {
+  const { keyMode, keyNames, keyNamesConfig } = rules;
+  if (keyMode === 'none') return [];
+  if (keyMode === 'kafka') {
+    const [topic, partition, offset] = keyNames.length === 0 ? KAFKA_KEY_NAMES : keyNames;
+    // The routed topic would give records of different topics the same key.
+    return [
+      [topic!, { schema: { type: 'string' }, value: record.originalTopic ?? record.topic }],
+      [partition!, { schema: { type: 'int32' }, value: record.partition }],
+      [offset!, { schema: { type: 'int64' }, value: record.offset }],
+    ];
+  }
+  const [part, value, schema] =
+    keyMode === 'record_key'
+      ? ['key', record.key, record.keySchema]
+      : ['value', record.value, record.valueSchema];
+  if (value === null) throw new RecordError(`The ${part} is null, but it must provide the primary key.`);
+  if (!isPlainObject(value)) {
+    if (keyNames.length === 1 && part === 'key') return [[keyNames[0]!, { schema, value }]];
+    throw new RecordError(
+      part === 'key'
+        ? `The key is not a struct, so "${keyNamesConfig}" must name exactly one column for it.`
+        : 'The value must be a struct or a JSON object, because its fields become columns.',
+    );
+  }
+  const available = new Map(structFields(value, schema, rules));
+  const names = keyNames.length === 0 ? [...available.keys()] : keyNames;
+  if (names.length === 0) throw new RecordError(`The ${part} has no fields for the primary key.`);
+  return names.map((name) => {
+    const data = available.get(name);
+    if (data === undefined || data.value === null)
+      throw new RecordError(
+        `The primary key field ${JSON.stringify(name.slice(0, 100))} ("${keyNamesConfig}") is null or missing in the ${part}.`,
       );
-    return { [keyNames[0]!]: told };
-  }
-  const from = withTimes(told, schema);
-  const names = keyNames.length === 0 ? Object.keys(from) : keyNames;
-  const missing = names.find((name) => (from[name] ?? null) === null);
-  if (missing !== undefined)
-    throw new TypeError(`it has no "${missing}", which says which row it is ("pk.fields")`);
-  return Object.fromEntries(names.map((name) => [name, from[name]]));
-}
-
-function isRow(value: unknown): value is Row {
-  return (
-    typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array)
-  );
-}
-
-/** Rows of one table with the same columns, written or deleted by one statement. */
-export interface ChangeGroup {
-  readonly table: string;
-  readonly deletes: boolean;
-  readonly keyNames: readonly string[];
-  readonly fieldNames: readonly string[];
-  readonly rows: Row[];
-}
-
-/** `replaces`: a later row of the same key takes the place of an earlier one; else both are sent, for the database to judge. */
-export function groupChanges(changes: readonly Change[], replaces: boolean): readonly ChangeGroup[] {
-  const groups: ChangeGroup[] = [];
-  /** Groups that still take rows, by what their rows have in common. */
-  const open = new Map<string, number>();
-  /** Where the newest change of a row is. */
-  const places = new Map<string, { readonly group: number; readonly row: number }>();
-  for (const { table, deletes, key, fields } of changes) {
-    const [keyNames, fieldNames] = [Object.keys(key).sort(), Object.keys(fields).sort()];
-    const columns = JSON.stringify([table, deletes, keyNames, fieldNames]);
-    const id =
-      keyNames.length === 0
-        ? undefined
-        : JSON.stringify([table, ...keyNames.map((name) => String(key[name]))]);
-    const earlier = id === undefined ? undefined : places.get(id);
-    let group = open.get(columns);
-    // It would overtake the earlier change.
-    if (earlier !== undefined && group !== undefined && earlier.group > group) group = undefined;
-    if (group === undefined) {
-      group = groups.push({ table, deletes, keyNames, fieldNames, rows: [] }) - 1;
-      open.set(columns, group);
-    }
-    const { rows } = groups[group]!;
-    const row = earlier?.group === group && (replaces || deletes) ? earlier.row : rows.length;
-    rows[row] = { ...key, ...fields };
-    if (id !== undefined) places.set(id, { group, row });
-  }
-  return groups;
+    return [name, data];
+  });
 }

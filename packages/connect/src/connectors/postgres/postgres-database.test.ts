@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { testDatabase } from '@moldau/broker/testing/test-database.ts';
+import { RetriableError } from '../../connector.ts';
+import { parseConnectionUrl } from './connection-url.ts';
 import { PostgresDatabase } from './postgres-database.ts';
 
 const place = await testDatabase('sink_database');
@@ -11,20 +13,17 @@ test(
   { skip: place.missing },
   async () => {
     const database = await PostgresDatabase.open({
-      address: new URL(place.url),
-      creates: true,
-      evolves: true,
+      url: parseConnectionUrl(place.url.replace('postgres@', '')),
+      user: 'postgres',
     });
-    const broken = database.use(async (connection) => {
-      await connection.query('begin');
-      const { rows } = await connection.query<{ pid: number }>('select pg_backend_pid() as pid');
-      const ended = new Promise<void>((resolve) => void connection.once('end', resolve));
-      await database.use((other) => other.query('select pg_terminate_backend($1)', [rows[0]!.pid]));
-      await ended;
-      await connection.query('select');
+    const broken = database.use(async (query) => {
+      await query('begin');
+      const { rows } = await query<{ pid: number }>('select pg_backend_pid() as pid');
+      await database.use((other) => other('select pg_terminate_backend($1, 60000)', [rows[0]!.pid]));
+      await query('select');
     });
-    await assert.rejects(broken, /does not answer/);
-    await database.lookAt();
+    await assert.rejects(broken, RetriableError);
+    await database.ping();
     await database.close();
   },
 );

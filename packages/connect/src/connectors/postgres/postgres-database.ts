@@ -1,131 +1,186 @@
-// The database of a sink: connections that partitions take turns on, and what its tables look like.
+// The connection pool of a PostgreSQL sink. It selects a server and a TLS mode as the JDBC driver does.
+//
+// Invariants: every error of the driver leaves this module classified (postgres-failure.ts), and errors of the
+// caller pass through unchanged. A connection whose work failed is closed, so no transaction stays open.
 
-import type { ClientBase, Pool } from 'pg';
-import { ConnectorFailure } from '../../connector.ts';
-import type { ChangeGroup } from './changes.ts';
-import { postgresFailure } from './postgres-failure.ts';
-import { addColumns, type Columns, columnsWithValues, createTable, quoted } from './statements.ts';
+import { createPrivateKey } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import type { ConnectionOptions } from 'node:tls';
+import type { Pool, PoolClient, QueryResult, QueryResultRow } from 'pg';
+import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
+import { messageOf } from '../../sink/patience.ts';
+import type { ConnectionUrl } from './connection-url.ts';
+import { classifyError, sqlState } from './postgres-failure.ts';
 
 export interface DatabaseOptions {
-  /** With user and password. */
-  readonly address: URL;
-  /** Whether missing tables are made, and missing columns added. */
-  readonly creates: boolean;
-  readonly evolves: boolean;
+  readonly url: ConnectionUrl;
+  /** A `user` or `password` parameter of the URL takes precedence, as in the JDBC driver. */
+  readonly user?: string | undefined;
+  readonly password?: string | undefined;
+  /** Default: 10. */
+  readonly maxConnections?: number | undefined;
+  /** Time after which an idle connection is closed. Default: 10 seconds. */
+  readonly idleTimeoutMs?: number | undefined;
 }
 
-const CONNECTIONS = 10;
-const CONNECT_MS = 10_000;
-const ANSWER_MS = 120_000;
-/** Somebody else has made it at the same time. */
-const MADE_BY_OTHERS = new Set(['23505', '42P07', '42701', '42710']);
+/** Runs one statement. Rejects with a classified error. */
+export type Query = <Row extends QueryResultRow>(
+  text: string,
+  values?: readonly unknown[],
+) => Promise<QueryResult<Row>>;
+
+/** One way to connect: a server, with or without TLS. */
+interface Route {
+  readonly address: string;
+  readonly pool: Pool;
+}
+
+const READ_ONLY_TRANSACTION = '25006';
 
 export class PostgresDatabase {
-  readonly place: string;
-  readonly #pool: Pool;
-  readonly #options: DatabaseOptions;
-  readonly #columns = new Map<string, Columns>();
+  /** One entry per server, each with its routes in order of preference. */
+  readonly #servers: Route[][];
+  readonly #searchPath: string | undefined;
+  readonly #initialized = new WeakSet<PoolClient>();
+  #current = 0;
 
-  private constructor(options: DatabaseOptions, pool: Pool) {
-    this.#options = options;
-    this.#pool = pool;
-    this.place = options.address.host + options.address.pathname;
-    // One that breaks while nobody uses it: the next to ask gets another.
-    pool.on('error', () => {});
-    // One that breaks in a transaction, while no statement runs: the next statement fails.
-    pool.on('connect', (connection) => void connection.on('error', () => {}));
+  private constructor(servers: Route[][], searchPath: string | undefined) {
+    this.#servers = servers;
+    this.#searchPath = searchPath;
   }
 
+  /** Does not connect. @throws ConnectorFailure if a certificate or key file cannot be used */
   static async open(options: DatabaseOptions): Promise<PostgresDatabase> {
     const { Pool } = await import('pg');
-    const pool = new Pool({
-      connectionString: options.address.href,
-      application_name: 'moldau connect',
-      max: CONNECTIONS,
-      connectionTimeoutMillis: CONNECT_MS,
-      query_timeout: ANSWER_MS,
-      keepAlive: true,
-    });
-    return new PostgresDatabase(options, pool);
+    const { url } = options;
+    const tls = await loadTlsOptions(url.ssl);
+    const attempts: Partial<Record<string, readonly (ConnectionOptions | false)[]>> = {
+      disable: [false],
+      allow: [false, tls],
+      prefer: [tls, false],
+    };
+    const servers = url.servers.map(({ host, port }) =>
+      (attempts[url.ssl.mode] ?? [tls]).map((ssl) => {
+        const pool = new Pool({
+          host,
+          port,
+          ssl,
+          database: url.database,
+          user: url.user ?? options.user,
+          password: url.password ?? options.password,
+          options: url.options,
+          application_name: url.applicationName,
+          max: options.maxConnections ?? 10,
+          idleTimeoutMillis: options.idleTimeoutMs ?? 10_000,
+          connectionTimeoutMillis: url.connectTimeoutMs,
+          query_timeout: url.socketTimeoutMs,
+          keepAlive: url.keepAlive,
+        });
+        // The pool replaces an idle connection that breaks. A connection that breaks between two statements
+        // fails the next statement. Neither event needs handling, but an unhandled one ends the process.
+        pool.on('error', () => {});
+        pool.on('connect', (connection) => void connection.on('error', () => {}));
+        return { address: `${host}:${port}/${url.database ?? ''}`, pool };
+      }),
+    );
+    return new PostgresDatabase(servers, url.searchPath);
   }
 
-  /** @throws Error by what it means for a sink: see postgres-failure.ts */
-  async use<T>(work: (connection: ClientBase) => Promise<T>): Promise<T> {
-    const connection = await this.#pool.connect().catch((error: unknown) => {
-      throw postgresFailure(error, this.place);
-    });
+  /** Runs `work` with exclusive use of one connection. */
+  async use<T>(work: (query: Query) => Promise<T>): Promise<T> {
+    const { connection, address, server } = await this.#connect();
+    const query: Query = (text, values) =>
+      connection.query(text, values as unknown[] | undefined).catch((error: unknown) => {
+        // This server is a standby, so the retry goes to the next one.
+        if (sqlState(error) === READ_ONLY_TRANSACTION) this.#current = (server + 1) % this.#servers.length;
+        throw classifyError(error, address, 'query');
+      });
     let failed = true;
     try {
-      const result = await work(connection);
+      if (this.#searchPath !== undefined && !this.#initialized.has(connection)) {
+        await query("select set_config('search_path', $1, false)", [this.#searchPath]).catch(notRecordError);
+        this.#initialized.add(connection);
+      }
+      const result = await work(query);
       failed = false;
       return result;
-    } catch (error) {
-      throw postgresFailure(error, this.place);
     } finally {
-      // In the middle of a transaction, or broken: nobody else gets it.
       connection.release(failed);
     }
   }
 
-  /** Whether it lets us in. */
-  async lookAt(): Promise<void> {
-    await this.use((connection) => connection.query('select'));
+  /** Verifies that a server accepts the connection and the credentials. */
+  async ping(): Promise<void> {
+    await this.use((query) => query('select'));
   }
 
-  close(): Promise<void> {
-    return this.#pool.end();
+  async close(): Promise<void> {
+    await Promise.all(this.#servers.flat().map(({ pool }) => pool.end()));
   }
 
-  /** The columns of a table, as they were when somebody last looked. */
-  columnsOf(table: string): Columns {
-    return this.#columns.get(table) ?? new Map();
-  }
-
-  /** Somebody may have changed tables: they are looked at anew. */
-  forgetTables(): void {
-    this.#columns.clear();
-  }
-
-  /** Sees to it that the table has room for these rows, outside of any transaction. @throws ConnectorFailure when that is not allowed */
-  async prepare(group: ChangeGroup): Promise<void> {
-    const { table } = group;
-    const missing = (): readonly string[] =>
-      columnsWithValues(group).filter((column) => !this.columnsOf(table).has(column));
-    if (this.columnsOf(table).size > 0 && missing().length === 0) return;
-    await this.#look(table);
-    if (this.columnsOf(table).size === 0) {
-      if (!this.#options.creates)
-        throw new ConnectorFailure(
-          `PostgreSQL at ${this.place} has no table ${table}. Make it, or set "auto.create": true.`,
-        );
-      await this.make(createTable(group));
-      await this.#look(table);
+  async #connect(): Promise<{ connection: PoolClient; address: string; server: number }> {
+    let failure: unknown;
+    const first = this.#current;
+    for (let step = 0; step < this.#servers.length; step++) {
+      const server = (first + step) % this.#servers.length;
+      try {
+        const connected = await connectToServer(this.#servers[server]!);
+        this.#current = server;
+        return { ...connected, server };
+      } catch (error) {
+        if (!(error instanceof RetriableError)) throw error;
+        failure = error;
+      }
     }
-    const columns = missing();
-    if (columns.length === 0) return;
-    if (!this.#options.evolves)
-      throw new ConnectorFailure(
-        `The table ${table} has no column ${columns.join(', ')}. Add it, set "auto.evolve": true, or name in "fields.whitelist" what is to be written.`,
-      );
-    await this.make(addColumns(group, columns));
-    await this.#look(table);
+    throw failure;
   }
+}
 
-  /** For `create` and `alter`: fine when it has been done at the same time. */
-  async make(text: string): Promise<void> {
-    await this.use(async (connection) => {
-      await connection.query(text).catch((error: unknown) => {
-        if (!MADE_BY_OTHERS.has((error as { code?: string }).code ?? '')) throw error;
-      });
+/** Moves the route that works to the front of `routes`. */
+async function connectToServer(routes: Route[]): Promise<{ connection: PoolClient; address: string }> {
+  const [preferred, fallback] = routes as [Route, Route?];
+  try {
+    return { connection: await preferred.pool.connect(), address: preferred.address };
+  } catch (error) {
+    const noTls = /does not support SSL/.test(messageOf(error));
+    // 28000: pg_hba.conf has no entry for this kind of connection.
+    if (fallback === undefined || !(noTls || sqlState(error) === '28000'))
+      throw classifyError(error, preferred.address, 'connect');
+    const connection = await fallback.pool.connect().catch((second: unknown) => {
+      const relevant = /does not support SSL/.test(messageOf(second)) ? error : second;
+      throw classifyError(relevant, fallback.address, 'connect');
     });
+    routes.splice(0, 2, fallback, preferred);
+    return { connection, address: fallback.address };
   }
+}
 
-  async #look(table: string): Promise<void> {
-    const text =
-      'select attname, atttypid::regtype::text as type from pg_attribute where attrelid = to_regclass($1) and attnum > 0 and not attisdropped';
-    const { rows } = await this.use((connection) =>
-      connection.query<{ attname: string; type: string }>(text, [quoted(table)]),
+/** For statements that contain no record data: an error of a data class is caused by the configuration. */
+export function notRecordError(error: unknown): never {
+  if (error instanceof RecordError)
+    throw new ConnectorFailure(messageOf(error.cause), { cause: error.cause });
+  throw error;
+}
+
+async function loadTlsOptions(ssl: ConnectionUrl['ssl']): Promise<ConnectionOptions> {
+  const options: ConnectionOptions = { rejectUnauthorized: ssl.mode.startsWith('verify') };
+  if (ssl.mode === 'disable') return options;
+  if (ssl.mode === 'verify-ca') options.checkServerIdentity = () => undefined;
+  try {
+    if (ssl.rootCertFile !== undefined) options.ca = await readFile(ssl.rootCertFile);
+    if (ssl.certFile !== undefined) options.cert = await readFile(ssl.certFile);
+    if (ssl.keyFile === undefined) return options;
+    const key = await readFile(ssl.keyFile);
+    const passphrase = ssl.keyPassword === undefined ? {} : { passphrase: ssl.keyPassword };
+    if (/\.(?:p12|pfx)$/.test(ssl.keyFile)) return { ...options, ...passphrase, pfx: key };
+    // The JDBC driver expects PKCS #8 in DER form, and libpq expects PEM.
+    const format = key.includes('-----BEGIN') ? 'pem' : 'der';
+    const parsed = createPrivateKey({ key, format, type: 'pkcs8', ...passphrase });
+    return { ...options, key: parsed.export({ format: 'pem', type: 'pkcs8' }) };
+  } catch (error) {
+    throw new ConnectorFailure(
+      `Cannot load sslrootcert, sslcert or sslkey of "connection.url": ${messageOf(error)}`,
+      { cause: error },
     );
-    this.#columns.set(table, new Map(rows.map(({ attname, type }) => [attname, type])));
   }
 }

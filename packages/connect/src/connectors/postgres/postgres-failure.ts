@@ -1,43 +1,72 @@
-// What an error of PostgreSQL means for a sink: to be tried again, the end of the connector with the setting to change, or the fault of a record.
+// Classifies PostgreSQL errors by SQLSTATE (https://www.postgresql.org/docs/current/errcodes-appendix.html).
+//
+//     RecordError        caused by the values or field names of a record; follows errors.tolerance
+//     RetriableError     the server is unreachable, overloaded, read-only or shutting down
+//     ConnectorFailure   credentials, privileges, the table's definition, and every unknown SQLSTATE
 
-import { ConnectorFailure, ReadAgain, RetriableError } from '../../connector.ts';
+import { ConnectorFailure, RecordError, RetriableError } from '../../connector.ts';
 import { messageOf } from '../../sink/patience.ts';
-import { SomeRefused } from '../../sink/in-halves.ts';
 
-/** By the first characters of the code that the server sends (SQLSTATE). */
-const RECORDS = /^2[23]/;
-/** Connection, resources, locks, shutdown, a standby, prepared statements that are gone. */
-const PASSING = /^(08|25|26|40|53|55|57|58)/;
-const LOGIN = /^28/;
-const CURES: readonly (readonly [RegExp, string])[] = [
+/**
+ * Cardinality, data exception, integrity constraint, view check option, program limit (row size, index entry
+ * size, column count, nesting depth), and RAISE or ASSERT in a trigger.
+ */
+const RECORD_STATES = /^(?:21|22|23|44|54|P0001|P0004)/;
+/** Connection, transaction state, lost prepared statement, rollback, resources, locks, shutdown, I/O. */
+const RETRIABLE_STATES = /^(?:08|25|26|40|53|55P03|55006|57|58)/;
+const CERTIFICATE_ERRORS = /CERT|SELF_SIGNED|UNABLE_TO_VERIFY|^ERR_OSSL/;
+const HINTS: readonly (readonly [RegExp, string])[] = [
   [/^3D000/, 'Check the name of the database in "connection.url".'],
-  [/^42501/, 'Let the user of "connection.user" write there, or take another.'],
-  [/^42P10/, 'The table needs a primary key, or a unique index, of the columns that "pk.fields" names.'],
-  [/^42P01/, 'Make the table, or set "auto.create": true.'],
+  [/^42501/, 'Grant the privilege to the configured user.'],
+  [/^42P10/, 'An upsert needs a primary key or unique index on exactly the key columns.'],
   [
-    /^3F000/,
-    'Make the schema, or set "table.name.normalize": true if the dot in the name of the topic means none.',
+    /^3F000|^0A000/,
+    'A dot in a table name separates the schema from the table. Check the table name format.',
   ],
 ];
 
-/** `place`: host, port and database, without credentials. */
-export function postgresFailure(error: unknown, place: string): Error {
-  if (error instanceof ConnectorFailure || error instanceof ReadAgain) return error;
-  const code = (error as { code?: unknown } | null)?.code;
-  const state = typeof code === 'string' && /^(?=.*\d)[0-9A-Z]{5}$/.test(code) ? code : undefined;
-  const said = messageOf(error);
-  const cause = { cause: error };
-  if (state !== undefined && RECORDS.test(state)) return new SomeRefused(said, cause);
-  // The library's own words where the server asks for a password and none was given.
-  if ((state !== undefined && LOGIN.test(state)) || /password must be a/.test(said))
+/** Returns the SQLSTATE of an error that the server sent, or undefined for any other error. */
+export function sqlState(error: unknown): string | undefined {
+  const { code, severity } = (error ?? {}) as { code?: unknown; severity?: unknown };
+  return typeof code === 'string' && typeof severity === 'string' ? code : undefined;
+}
+
+/**
+ * Classifies an error of the driver.
+ *
+ * @param address host, port and database, without credentials
+ * @param phase no record is involved while connecting, so no error of that phase is a record's fault
+ */
+export function classifyError(error: unknown, address: string, phase: 'connect' | 'query'): Error {
+  const state = sqlState(error);
+  const reason = messageOf(error);
+  const options = { cause: error };
+  if (state !== undefined && phase === 'query' && RECORD_STATES.test(state))
+    return new RecordError(`PostgreSQL rejected the row: ${reason}`, options);
+  // The driver reports a missing password itself, without a SQLSTATE.
+  if (state?.startsWith('28') === true || /password must be a/.test(reason))
     return new ConnectorFailure(
-      `PostgreSQL at ${place} refuses to let us in: ${said}. Check "connection.user" and "connection.password".`,
-      cause,
+      `PostgreSQL at ${address} denied access: ${reason}. Check the user and "connection.password".`,
+      options,
     );
-  if (state === undefined)
-    return new RetriableError(`PostgreSQL at ${place} ("connection.url") does not answer: ${said}`, cause);
-  if (PASSING.test(state))
-    return new RetriableError(`PostgreSQL at ${place} does not take records now: ${said}`, cause);
-  const cure = CURES.find(([pattern]) => pattern.test(state))?.[1] ?? '';
-  return new ConnectorFailure(`PostgreSQL at ${place}: ${said}. ${cure}`.trimEnd(), cause);
+  if (state === undefined) {
+    const code = String((error as { code?: unknown } | null)?.code);
+    if (CERTIFICATE_ERRORS.test(code) || /does not support SSL/.test(reason))
+      return new ConnectorFailure(
+        `Cannot use TLS with PostgreSQL at ${address}: ${reason}. Check the ssl parameters of "connection.url".`,
+        options,
+      );
+    if (error instanceof TypeError || error instanceof RangeError) return error;
+    return new RetriableError(
+      `PostgreSQL at ${address} ("connection.url") is unreachable: ${reason}`,
+      options,
+    );
+  }
+  if (RETRIABLE_STATES.test(state))
+    return new RetriableError(`PostgreSQL at ${address} is temporarily unavailable: ${reason}`, options);
+  const hint = HINTS.find(([pattern]) => pattern.test(state))?.[1] ?? '';
+  return new ConnectorFailure(
+    `PostgreSQL at ${address} failed with SQLSTATE ${state}: ${reason}. ${hint}`.trimEnd(),
+    options,
+  );
 }

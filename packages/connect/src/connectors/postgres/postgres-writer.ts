@@ -1,59 +1,95 @@
-// The records of one partition on their way into tables: each once, because the same transaction that brings them says up to which offset the database has them.
+// Writes the records of one partition exactly once. The transaction that writes the rows also advances the
+// partition's offset in the offsets table.
 //
-//     take ──> changes ──> begin ──> offsets: next 5000 -> 8000 ──> rows ──> commit
-//                                    ^ only if it was 5000: else somebody else has brought them, or our own answer was lost
+//     read tables ─> encode ─> DDL ─> read tables ─> encode ─> begin ─> offset 5000 -> 8000 ─> rows ─> commit
+//                        └──────── no DDL needed ──────────────┘          ^ only if it is still 5000
 //
-// Must stay true: rows and their offset are seen together or not at all; of two workers that have the same partition for a moment one succeeds.
+// Invariants:
+// - Rows and their offset become visible together. If two workers own a partition briefly, one succeeds.
+// - Rows are encoded for the table as the catalog describes it, and it is unchanged at commit.
+// - Every attempt starts from the records. A record is rejected at most once, and is never written afterwards.
 
+import { isDeepStrictEqual } from 'node:util';
 import type { TopicPartition } from '@moldau/client';
-import type { ClientBase } from 'pg';
-import { type PartitionWriter, ReadAgain, type Refuse, type SinkRecord } from '../../connector.ts';
-import { inHalves, SomeRefused } from '../../sink/in-halves.ts';
-import { type Change, type ChangeRules, changeOf, groupChanges } from './changes.ts';
-import type { PostgresDatabase } from './postgres-database.ts';
-import { postgresFailure } from './postgres-failure.ts';
-import { type InsertMode, quoted, statementOf } from './statements.ts';
+import {
+  ConnectorFailure,
+  type PartitionWriter,
+  ReadAgain,
+  RecordError,
+  type Refuse,
+  RetriableError,
+  type SinkRecord,
+} from '../../connector.ts';
+import { DataError } from '../../data/data-error.ts';
+import { inHalves } from '../../sink/in-halves.ts';
+import type { Change } from './changes.ts';
+import { notRecordError, type PostgresDatabase, type Query } from './postgres-database.ts';
+import { sqlState } from './postgres-failure.ts';
+import { type Row, type RowOptions, TablePlan } from './rows.ts';
+import { ddlStatement, groupRows, type InsertMode, writeStatement } from './statements.ts';
+import { quoteTable, readTable } from './table-definition.ts';
 
-export interface WriterOptions {
+export interface WriterOptions extends RowOptions {
   readonly connector: string;
-  readonly database: PostgresDatabase;
+  readonly database: Pick<PostgresDatabase, 'use'>;
   readonly offsetsTable: string;
-  readonly rules: ChangeRules;
   readonly mode: InsertMode;
+  /** Returns undefined for a record that is skipped. @throws RecordError or DataError */
+  readonly toChange: (record: SinkRecord) => Change | undefined;
+  /** Tells the user how to enable creating tables. Undefined if it is enabled. */
+  readonly creationHint: string | undefined;
 }
 
-interface Known extends Change {
+interface Pending {
   readonly record: SinkRecord;
+  readonly change: Change;
 }
+
+/** The result of encoding the pending changes for the tables as they are now. */
+interface Batch {
+  readonly plans: ReadonlyMap<string, TablePlan>;
+  readonly rows: readonly { readonly pending: Pending; readonly row: Row }[];
+  readonly rejected: Map<Pending, unknown>;
+}
+
+/** Another session created the same table, type or column at the same time. */
+const CREATED_CONCURRENTLY = new Set(['23505', '42P07', '42701', '42710']);
+/** A table or a column was dropped, or a column's type was changed, after the definition was read. */
+const DEFINITION_CHANGED = new Set(['42P01', '42703', '42804']);
+/** One round creates the table, and another adds columns if a concurrent CREATE TABLE won. */
+const MAX_DDL_ROUNDS = 3;
 
 export class PostgresWriter implements PartitionWriter {
   readonly #options: WriterOptions;
-  readonly #place: readonly [connector: string, topic: string, partition: number];
+  readonly #id: readonly [connector: string, topic: string, partition: number];
   readonly #offsets: string;
   #position = 0;
   #next = 0;
-  #changes: readonly Known[] = [];
-  #refuse: Refuse = () => {};
-  #letGo: () => Promise<void> = () => Promise.resolve();
+  #pending: readonly Pending[] = [];
+  #dirty = false;
+  #reject: Refuse = () => {};
+  #flushDeadLetters: () => Promise<void> = () => Promise.resolve();
 
   constructor(options: WriterOptions, { topic, partition }: TopicPartition) {
     this.#options = options;
-    this.#place = [options.connector, topic, partition];
-    this.#offsets = quoted(options.offsetsTable);
+    this.#id = [options.connector, topic, partition];
+    this.#offsets = quoteTable(options.offsetsTable);
   }
 
   async open(): Promise<this> {
-    const { database } = this.#options;
-    if (!(await isThere(database, this.#offsets)))
-      await database.make(
-        `create table if not exists ${this.#offsets} (connector text, topic text, "partition" int, next bigint not null, primary key (connector, topic, "partition"))`,
-      );
-    const { rows } = await database.use((connection) =>
-      connection.query<{ next: string }>(
-        `insert into ${this.#offsets} as t values ($1, $2, $3, 0) on conflict (connector, topic, "partition") do update set next = t.next returning t.next`,
-        [...this.#place],
-      ),
-    );
+    const { rows } = await this.#options.database
+      .use(async (query) => {
+        if (!(await tableExists(query, this.#offsets)))
+          await runDdl(
+            query,
+            `create table if not exists ${this.#offsets} (connector text, topic text, "partition" int, next bigint not null, primary key (connector, topic, "partition"))`,
+          );
+        return query<{ next: string }>(
+          `insert into ${this.#offsets} as t values ($1, $2, $3, 0) on conflict (connector, topic, "partition") do update set next = t.next returning t.next`,
+          this.#id,
+        );
+      })
+      .catch(notRecordError);
     this.#position = Number(rows[0]!.next);
     return this;
   }
@@ -62,36 +98,32 @@ export class PostgresWriter implements PartitionWriter {
     return this.#position;
   }
 
-  take(
+  async take(
     records: readonly SinkRecord[],
     next: number,
-    refuse: Refuse,
-    letGo: () => Promise<void>,
+    reject: Refuse,
+    flushDeadLetters: () => Promise<void>,
   ): Promise<void> {
-    this.#refuse = refuse;
-    this.#letGo = letGo;
+    this.#reject = reject;
+    this.#flushDeadLetters = flushDeadLetters;
     this.#next = next;
-    this.#changes = records.flatMap((record) => {
+    this.#dirty = records.length > 0;
+    this.#pending = records.flatMap((record) => {
       try {
-        return [{ record, ...changeOf(record, this.#options.rules) }];
-      } catch (why) {
-        refuse(record, why);
+        const change = this.#options.toChange(record);
+        return change === undefined ? [] : [{ record, change }];
+      } catch (error) {
+        reject(record, requireRecordError(error));
         return [];
       }
     });
-    return Promise.resolve();
   }
 
   async settle(): Promise<number> {
-    if (this.#changes.length > 0) {
-      const { database } = this.#options;
-      for (const group of this.#groups(this.#changes)) await database.prepare(group);
-      await database
-        .use((connection) => this.#bring(connection))
-        .catch((error: unknown) => {
-          database.forgetTables();
-          throw error;
-        });
+    if (this.#dirty) {
+      await this.#options.database
+        .use(async (query) => this.#commit(query, await this.#prepare(query)))
+        .catch(notRecordError);
       this.#position = this.#next;
       await this.discard();
     }
@@ -99,80 +131,158 @@ export class PostgresWriter implements PartitionWriter {
   }
 
   discard(): Promise<void> {
-    this.#changes = [];
+    this.#pending = [];
+    this.#dirty = false;
     return Promise.resolve();
   }
 
-  async #bring(connection: ClientBase): Promise<void> {
-    // What is checked at the end of a transaction else would not tell whose fault it is.
-    await connection.query('begin; set constraints all immediate');
-    const moved = await connection.query(
-      `update ${this.#offsets} set next = $4 where connector = $1 and topic = $2 and "partition" = $3 and next = $5`,
-      [...this.#place, this.#next, this.#position],
-    );
-    if (moved.rowCount === 0) {
-      const { rows } = await connection.query<{ next: string }>(
-        `select next from ${this.#offsets} where connector = $1 and topic = $2 and "partition" = $3`,
-        [...this.#place],
+  /** Creates tables and adds columns, outside of a transaction, until the catalog shows that none is missing. */
+  async #prepare(query: Query): Promise<Batch> {
+    const failed = new Map<Pending, unknown>();
+    for (let round = 0; ; round++) {
+      const batch = await this.#encode(
+        query,
+        this.#pending.filter((each) => !failed.has(each)),
       );
-      await connection.query('rollback');
-      // An attempt before this one has succeeded without our hearing of it.
-      if (Number(rows[0]?.next) === this.#next) return;
-      throw new ReadAgain('another worker has brought these records');
+      for (const [pending, error] of failed) batch.rejected.set(pending, error);
+      const incomplete = [...batch.plans].find(([table, plan]) => ddlStatement(table, plan) !== undefined);
+      if (incomplete === undefined) return batch;
+      if (round === MAX_DDL_ROUNDS)
+        throw new ConnectorFailure(
+          `The table ${incomplete[0]} or some of its columns are still missing after they were created. Check for event triggers, and check the search path.`,
+        );
+      // A DDL statement can exceed a limit because of one record, such as a key with more than 32 fields.
+      await inHalves(
+        batch.rows.map(({ pending }) => pending),
+        async (part) => {
+          const { plans } = part.length === batch.rows.length ? batch : await this.#encode(query, part);
+          for (const [table, plan] of plans) {
+            const ddl = ddlStatement(table, plan);
+            if (ddl !== undefined) await runDdl(query, ddl);
+          }
+        },
+        (pending, error) => failed.set(pending, error),
+      );
     }
-    await inHalves(
-      this.#changes,
-      (part) => this.#write(connection, part),
-      ({ record }, why) => this.#refuse(record, why),
-    );
-    await this.#letGo();
-    await connection.query('commit');
   }
 
-  /** @throws SomeRefused, with nothing of it written */
-  async #write(connection: ClientBase, part: readonly Known[]): Promise<void> {
-    const { database, mode } = this.#options;
-    await connection.query('savepoint part');
-    try {
-      for (const group of this.#groups(part)) {
-        const { text, values } = statementOf(group, mode, database.columnsOf(group.table));
-        await connection.query(text, [...values]);
+  async #encode(query: Query, changes: readonly Pending[]): Promise<Batch> {
+    const { creationHint } = this.#options;
+    const plans = new Map<string, TablePlan>();
+    const rows: Batch['rows'][number][] = [];
+    const rejected = new Map<Pending, unknown>();
+    for (const pending of changes) {
+      const { table, action } = pending.change;
+      let plan = plans.get(table);
+      if (plan === undefined) {
+        plan = new TablePlan(await readTable(query, table), this.#options);
+        if (plan.existing === undefined && creationHint !== undefined)
+          throw new ConnectorFailure(`The table ${table} does not exist. ${creationHint}`);
+        plans.set(table, plan);
       }
-      await connection.query('release part');
-    } catch (error) {
-      const failure = postgresFailure(error, database.place);
-      if (!(failure instanceof SomeRefused)) throw error;
-      await connection.query('rollback to part');
-      throw failure;
+      // There is nothing to delete, and a delete does not have the columns for a new table.
+      if (action !== 'write' && plan.existing === undefined) continue;
+      try {
+        rows.push({ pending, row: plan.encode(pending.change) });
+      } catch (error) {
+        rejected.set(pending, requireRecordError(error));
+      }
     }
+    return { plans, rows, rejected };
   }
 
-  #groups(changes: readonly Known[]): ReturnType<typeof groupChanges> {
-    return groupChanges(changes, this.#options.mode !== 'insert');
+  async #commit(query: Query, batch: Batch): Promise<void> {
+    // A deferred constraint would fail at commit, where the record that violates it cannot be identified.
+    await query('begin; set constraints all immediate');
+    if (!(await this.#advanceOffset(query))) return;
+    await inHalves(
+      batch.rows,
+      (part) => this.#write(query, part, batch.plans),
+      ({ pending }, error) => batch.rejected.set(pending, error),
+    );
+    // The writes hold locks now, so a definition that is unchanged here stays so until the commit.
+    for (const [table, { existing }] of batch.plans)
+      if (!isDeepStrictEqual(await readTable(query, table), existing)) throw definitionChanged(table);
+    for (const pending of this.#pending)
+      if (batch.rejected.has(pending)) this.#reject(pending.record, batch.rejected.get(pending));
+    this.#pending = this.#pending.filter((pending) => !batch.rejected.has(pending));
+    await this.#flushDeadLetters();
+    await query('commit');
+  }
+
+  /** Returns false, after a rollback, if an earlier attempt was committed but its response was lost. */
+  async #advanceOffset(query: Query): Promise<boolean> {
+    const where = 'where connector = $1 and topic = $2 and "partition" = $3';
+    const { rowCount } = await query(`update ${this.#offsets} set next = $4 ${where} and next = $5`, [
+      ...this.#id,
+      this.#next,
+      this.#position,
+    ]);
+    if (rowCount !== 0) return true;
+    const { rows } = await query<{ next: string }>(`select next from ${this.#offsets} ${where}`, this.#id);
+    await query('rollback');
+    if (Number(rows[0]?.next) === this.#next) return false;
+    throw new ReadAgain('Another worker has written records of this partition.');
+  }
+
+  /** @throws RecordError after rolling back the rows of `part` */
+  async #write(query: Query, part: Batch['rows'], plans: Batch['plans']): Promise<void> {
+    await query('savepoint part');
+    for (const group of groupRows(part.map(({ row }) => row))) {
+      const { table } = group[0]!;
+      const { existing } = plans.get(table)!;
+      const statement = writeStatement(group, this.#options.mode, existing!);
+      if (statement === undefined) continue;
+      try {
+        await query(statement.text, statement.values);
+      } catch (error) {
+        const stale = DEFINITION_CHANGED.has(sqlState((error as Error).cause) ?? '');
+        if (!stale && !(error instanceof RecordError)) throw error;
+        await query('rollback to part; release part');
+        // A faulty trigger raises the same errors, and must not be retried.
+        if (stale && !isDeepStrictEqual(await readTable(query, table), existing))
+          throw definitionChanged(table);
+        throw error;
+      }
+    }
+    await query('release part');
   }
 }
 
-/** Of these partitions, or of all: the connector has nothing of them, as far as the database knows. */
-export async function forgetOffsets(
+/** Deletes the stored offsets of `partitions`, or all offsets of the connector. */
+export async function deleteOffsets(
   database: PostgresDatabase,
   table: string,
   connector: string,
   partitions: readonly TopicPartition[] | undefined,
 ): Promise<void> {
-  const offsets = quoted(table);
-  if (!(await isThere(database, offsets))) return;
-  const meant = partitions === undefined ? null : JSON.stringify(partitions);
-  await database.use((connection) =>
-    connection.query(
+  const offsets = quoteTable(table);
+  await database.use(async (query) => {
+    if (!(await tableExists(query, offsets))) return;
+    await query(
       `delete from ${offsets} where connector = $1 and ($2::json is null or (topic, "partition") in (select topic, "partition" from json_populate_recordset(null::${offsets}, $2)))`,
-      [connector, meant],
-    ),
-  );
+      [connector, partitions === undefined ? null : JSON.stringify(partitions)],
+    );
+  });
 }
 
-async function isThere(database: PostgresDatabase, table: string): Promise<boolean> {
-  const { rows } = await database.use((connection) =>
-    connection.query<{ found: string | null }>('select to_regclass($1) as found', [table]),
-  );
+async function tableExists(query: Query, quotedTable: string): Promise<boolean> {
+  const { rows } = await query<{ found: string | null }>('select to_regclass($1) as found', [quotedTable]);
   return rows[0]!.found !== null;
+}
+
+async function runDdl(query: Query, text: string): Promise<void> {
+  await query(text).catch((error: unknown) => {
+    if (!CREATED_CONCURRENTLY.has(sqlState((error as Error).cause) ?? '')) throw error;
+  });
+}
+
+function definitionChanged(table: string): RetriableError {
+  return new RetriableError(`The table ${table} was altered while a batch was being written.`);
+}
+
+/** Returns an error that a record caused, and rethrows any other. */
+function requireRecordError(error: unknown): Error {
+  if (error instanceof RecordError || error instanceof DataError) return error;
+  throw error;
 }

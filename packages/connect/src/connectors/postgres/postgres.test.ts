@@ -1,17 +1,25 @@
-// The sink `postgres` on a real one.
+// The PostgreSQL sinks against a real server.
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
 import { testDatabase } from '@moldau/broker/testing/test-database.ts';
 import { Client } from 'pg';
-import { ConnectorFailure, type PartitionWriter, ReadAgain } from '../../connector.ts';
-import { ExactNumber } from '../../data/exact-number.ts';
-import { TIMESTAMP } from '../../data/schema.ts';
+import {
+  ConnectorFailure,
+  type PartitionWriter,
+  ReadAgain,
+  RetriableError,
+  type SinkRecord,
+} from '../../connector.ts';
+import { parseJson } from '../../data/json.ts';
+import type { DataSchema } from '../../data/schema.ts';
+import { startCuttingProxy } from '../../testing/cutting-proxy.ts';
 import { bring, openSink, type OpenSink, sinkRecord } from '../../testing/open-sink.ts';
 
 const place = await testDatabase('sink');
 after(() => place.drop());
 const PARTITION = { topic: 'clicks', partition: 0 };
 const CREATES = { 'auto.create': true, 'auto.evolve': true };
+const UPSERT = { 'insert.mode': 'upsert', 'pk.mode': 'record_value', 'pk.fields': 'id' };
 
 async function sink(table: string, settings: Readonly<Record<string, unknown>> = CREATES): Promise<OpenSink> {
   const url = new URL(place.url);
@@ -40,8 +48,33 @@ async function rows(text: string): Promise<unknown[]> {
   }
 }
 
-describe('the sink postgres', { skip: place.missing }, () => {
-  void test('makes the table and later columns, and gives each field the type that the column has', async () => {
+/** Returns the rejections, each as `offset: message`. */
+async function writeRecords(
+  table: string,
+  settings: Readonly<Record<string, unknown>>,
+  records: readonly SinkRecord[],
+): Promise<readonly string[]> {
+  const target = await sink(table, settings);
+  try {
+    return await bring(await open(target), records);
+  } finally {
+    await target.close?.();
+  }
+}
+
+const write = (
+  table: string,
+  settings: Readonly<Record<string, unknown>>,
+  values: readonly unknown[],
+): Promise<readonly string[]> =>
+  writeRecords(
+    table,
+    settings,
+    values.map((value, at) => sinkRecord(at, null, value)),
+  );
+
+describe('the PostgreSQL sink', { skip: place.missing }, () => {
+  void test('creates the table and adds columns with the types of the fields', async () => {
     const target = await sink('made');
     const writer = await open(target);
     assert.deepEqual(await bring(writer, [sinkRecord(0, null, { page: '/', n: 1, gone: null })]), []);
@@ -56,12 +89,12 @@ describe('the sink postgres', { skip: place.missing }, () => {
     await target.close?.();
   });
 
-  void test('has each record once: what a second worker brings again is not taken', async () => {
+  void test('stores each record once if two workers write the same partition', async () => {
     const target = await sink('once');
     const [first, second] = [await open(target), await open(target)];
     const records = [0, 1, 2].map((n) => sinkRecord(n, null, { n }));
     await bring(first, records);
-    // It has what this one wants to bring, up to the same offset: as after an answer that was lost.
+    // The database already has these records, as after a commit whose response was lost.
     await bring(second, records);
     await bring(second, [sinkRecord(3, null, { n: 3 })]);
     await assert.rejects(
@@ -76,20 +109,20 @@ describe('the sink postgres', { skip: place.missing }, () => {
     await target.close?.();
   });
 
-  void test('refuses alone what PostgreSQL refuses, and has all others', async () => {
+  void test('rejects only the records that PostgreSQL rejects', async () => {
     await rows('create table strict (n int check (n <> 3), at timestamptz)');
     const target = await sink('strict', {});
     const records = [1, 'x', 3, 4, 5].map((n, at) => sinkRecord(at, null, { n, at: '2026-12-20T12:00:00Z' }));
     const refused = await bring(await open(target), [...records, sinkRecord(5, null, 'text')]);
     assert.deepEqual(
       refused.map((each) => each.slice(0, 24)),
-      ['5: its value is no objec', '1: invalid input syntax ', '2: new row for relation '],
+      ['5: The value must be a s', '1: Cannot store field "n', '2: PostgreSQL rejected t'],
     );
     assert.deepEqual(await rows('select n from strict order by n'), [[1], [4], [5]]);
     await target.close?.();
   });
 
-  void test('has nothing of records of which one may not be passed over', async () => {
+  void test('rolls the batch back if a rejected record may not be skipped', async () => {
     await rows('create table careful (n int)');
     const target = await sink('careful', {});
     const records = [1, 'x', 3].map((n, at) => sinkRecord(at, null, { n }));
@@ -133,7 +166,7 @@ describe('the sink postgres', { skip: place.missing }, () => {
       ),
       [],
     );
-    // What the record does not have stays.
+    // A column keeps its value if the record lacks the field.
     assert.deepEqual(await rows('select id, "left"::int, note from stock order by id'), [
       ['cup', 9, null],
       ['pot', 0, 'last'],
@@ -141,47 +174,7 @@ describe('the sink postgres', { skip: place.missing }, () => {
     await target.close?.();
   });
 
-  void test('takes numbers for times, in the unit that the schema names, or by how large they are', async () => {
-    await rows('create table told (id int, at timestamptz, day date)');
-    const at = Date.UTC(1969, 6, 20, 20, 17, 40, 123);
-    const numbers = [at, Date.UTC(2026, 11, 20) * 1000 + 7, new ExactNumber('1797724800000000009')];
-    const target = await sink('told', {});
-    const records = numbers.map((each, id) => sinkRecord(id, null, { id, at: each, day: -165 }));
-    assert.deepEqual(await bring(await open(target), [...records, sinkRecord(3, null, { id: 3, at: 1.5 })]), [
-      '3: invalid input syntax for type timestamp with time zone: "1.5"',
-    ]);
-    assert.deepEqual(
-      await rows(
-        "select to_char(at at time zone 'utc', 'YYYY-MM-DD HH24:MI:SS.US'), day::text from told order by id",
-      ),
-      [
-        ['1969-07-20 20:17:40.123000', '1969-07-20'],
-        ['2026-12-20 00:00:00.000007', '1969-07-20'],
-        ['2026-12-20 00:00:00.000000', '1969-07-20'],
-      ],
-    );
-    await target.close?.();
-
-    const fields = [
-      { field: 'at', type: 'int64', name: 'io.debezium.time.MicroTimestamp' },
-      { field: 'hour', type: 'int64', name: 'io.debezium.time.MicroTime' },
-      { field: 'day', type: 'int32', name: 'io.debezium.time.Date' },
-      { field: 'made', type: 'int64', name: TIMESTAMP },
-    ] as const;
-    const named = await sink('named');
-    const record = {
-      ...sinkRecord(0, null, { at: 12_345_678, hour: 30_000_001, day: 20_000, made: new Date(1) }),
-      valueSchema: { type: 'struct', fields } as const,
-    };
-    assert.deepEqual(await bring(await open(named), [record]), []);
-    assert.deepEqual(
-      await rows('select at::text, hour::text, day::text, extract(epoch from made)::text from named'),
-      [['1970-01-01 00:00:12.345678', '00:00:30.000001', '2024-10-04', '0.001000']],
-    );
-    await named.close?.();
-  });
-
-  void test('forgets which offsets it has, of some partitions or of all', async () => {
+  void test('deletes the stored offsets of some or all partitions', async () => {
     const target = await sink('forgotten');
     await target.forgetOffsets();
     const partitions = [0, 1].map((partition) => ({ topic: 'clicks', partition }));
@@ -203,35 +196,301 @@ describe('the sink postgres', { skip: place.missing }, () => {
     await target.close?.();
   });
 
-  void test('says which setting to change, before anything is read', async () => {
-    const refused = (settings: Readonly<Record<string, unknown>>, why: RegExp): Promise<void> =>
+  void test('fails with the config to change if the credentials, database or table are wrong', async () => {
+    const fails = (settings: Readonly<Record<string, unknown>>, message: RegExp): Promise<void> =>
       assert.rejects(
         sink('x', settings),
-        (error) => error instanceof ConnectorFailure && why.test(error.message),
+        (error) => error instanceof ConnectorFailure && message.test(error.message),
       );
-    await refused(
-      { 'connection.user': 'nobody', 'connection.password': 'hidden' },
-      /"connection.user" and "connection.password"\.$/,
+    await fails(
+      { 'connection.user': 'unknown', 'connection.password': 'hidden' },
+      /"connection.password"\.$/,
     );
-    await refused(
+    await fails(
       { 'connection.url': `postgres://127.0.0.1:${place.port}/nowhere` },
       /"nowhere" does not exist.*"connection.url"/,
     );
-    const away = await sink('x', { 'connection.url': 'postgres://127.0.0.1:1/x' });
+    const down = await sink('x', { 'connection.url': 'postgres://127.0.0.1:1/x' });
+    assert.match(down.told[0]!, /127\.0\.0\.1:1\/x \("connection.url"\) is unreachable: .*ECONNREFUSED/);
+    await assert.rejects(write('missing', {}, [{ n: 1 }]), /missing does not exist.*"auto.create"/);
+  });
+
+  void test('keeps rows apart whose keys differ in milliseconds, bytes or nested fields', async () => {
+    const keys = {
+      times: (n: number) => new Date(1_760_000_000_000 + n * 100),
+      bytes: (n: number) => new Uint8Array([0, 0, 1, 128 + n]),
+      objects: (n: number) => ({ $oid: `65f0${n}` }),
+    };
+    for (const [table, key] of Object.entries(keys)) {
+      const values = Array.from({ length: 100 }, (_, n) => ({ id: key(n), n }));
+      assert.deepEqual(await write(table, { ...CREATES, ...UPSERT }, values), []);
+      assert.deepEqual(await rows(`select count(*)::int from ${table}`), [[100]]);
+    }
+  });
+
+  void test('applies changes in order if equal keys are written differently', async () => {
+    for (const mode of ['upsert', 'update']) {
+      await rows(
+        `create table equal_${mode} (id numeric primary key, n int, m int); insert into equal_${mode} values (1)`,
+      );
+      const values = ['{"id":1,"n":1}', '{"id":1.0,"n":2,"m":2}', '{"id":1.00,"n":3}', '{"id":1e0,"n":4}'];
+      assert.deepEqual(
+        await write(`equal_${mode}`, { ...UPSERT, 'insert.mode': mode }, values.map(parseJson)),
+        [],
+      );
+      assert.deepEqual(await rows(`select n, m from equal_${mode}`), [[4, 2]]);
+    }
+  });
+
+  void test('stores a value exactly in an existing column, or rejects the record', async () => {
+    await rows("create domain price as numeric(6,2); create type mood as enum ('ok')");
+    const micros = { type: 'int64', name: 'io.debezium.time.MicroTimestamp' } as const;
+    const cases: readonly (readonly [
+      type: string,
+      value: unknown,
+      stored: string | RegExp,
+      schema?: DataSchema,
+    ])[] = [
+      ['timestamp', Date.UTC(1971, 5, 15, 12) * 1000, '1971-06-15 12:00:00', micros],
+      ['bigint', 45_835_200_000_000, '45835200000000', micros],
+      ['timestamp(3)', 1, /3 fraction digits/, micros],
+      ['timestamp', 1, /6 fraction digits/, { type: 'int64', name: 'avro.timestamp-nanos' }],
+      ['timestamp', 1_760_000_000, /unit of the number 1760000000 is unknown/],
+      ['timestamp', '2026-12-20T12:00:00+09:00', '2026-12-20 03:00:00'],
+      ['timestamp', '2026-12-20 12:00:00.5+09', '2026-12-20 03:00:00.5'],
+      ['timestamp', 'now', /ISO 8601/],
+      ['date', '2026-12-20T12:00:00Z', /drop the time/],
+      ['date', '0000-01-01', '0001-01-01 BC'],
+      ['time', '12:00:00+02:00', /drop the offset/],
+      ['time(0)', '12:00:00.5', /would round/],
+      ['interval', 90_000_001, '00:01:30.000001', { type: 'int64', name: 'io.debezium.time.MicroDuration' }],
+      ['numeric', parseJson('98765432109.876543210987654321'), '98765432109.876543210987654321'],
+      ['numeric', -Infinity, '-Infinity'],
+      ['numeric(6,2)', 1.234, /scale 2 cannot hold 1.234/],
+      ['numeric(6,2)', '1.230', '1.23'],
+      ['numeric(6,-2)', 150, /scale -2/],
+      ['numeric(6,2)[]', [1.234], /scale 2/],
+      ['price', 1.234, /scale 2/],
+      ['price', 12_345, /overflow/],
+      ['money', 0.001, /scale 2/],
+      ['int', 1.5, /Expected an integer/],
+      ['int', parseJson('10.0'), '10'],
+      ['real', 0.1, '0.1'],
+      ['real', 16_777_217, /32-bit float/],
+      ['float8', parseJson('9007199254740993'), /64-bit float/],
+      ['float8', NaN, 'NaN'],
+      ['float8', -0, '-0'],
+      ['varchar(3)', 'abc ', /too long/],
+      ['varchar(3)', '😀😀😀', '😀😀😀'],
+      ['char(3)', 'abc', 'abc'],
+      ['name', 'n'.repeat(64), /too long/],
+      ['text', 'a\0b', /NUL/],
+      ['text', '\ud800', /surrogate/],
+      ['text', new Uint8Array([255]), /bytea/],
+      ['text[]', ['x,y', 'z"\\', null, 'NULL'], '{"x,y","z\\"\\\\",NULL,"NULL"}'],
+      ['int[]', [[1], [2, 3]], /malformed array|matching dimensions/],
+      ['jsonb', '{"colour":"red"}', '{"colour": "red"}'],
+      ['jsonb', 'red', /Invalid JSON/],
+      ['jsonb', parseJson('{"n":1.123456789012345678}'), '{"n": 1.123456789012345678}'],
+      ['mood', 'ok', 'ok'],
+      ['inet', '192.0.2.1/24', '192.0.2.1/24'],
+      ['int generated always as (1) stored', 2, /generated/],
+    ];
+    await rows(`create table exact (id int, ${cases.map(([type], at) => `c${at} ${type}`).join()})`);
+    const records = cases.map(([, value, , schema], at) => ({
+      ...sinkRecord(at, null, { id: at, [`c${at}`]: value }),
+      valueSchema: schema && ({ type: 'struct', fields: [{ ...schema, field: `c${at}` }] } as const),
+    }));
+    const rejected = await writeRecords('exact', {}, records);
+    const texts = cases.map((_, at) => `when ${at} then c${at}::text`).join(' ');
+    const stored = new Map((await rows(`select id, case id ${texts} end from exact`)) as [number, string][]);
+    for (const [at, [type, , expected]] of cases.entries()) {
+      const error = rejected.find((each) => each.startsWith(`${at}: `));
+      if (typeof expected === 'string')
+        assert.deepEqual([type, stored.get(at), error], [type, expected, undefined]);
+      else assert.match(`${type} ${stored.get(at) ?? error}`, expected);
+    }
+  });
+
+  void test('rejects only the record whose field names cannot be columns, and leaves the table alone', async () => {
+    const wide = Object.fromEntries(Array.from({ length: 1700 }, (_, n) => [`c${n}`, 1]));
+    const poison = [{ '': 1 }, { 'a\0b': 1 }, { xmin: 1 }, { ['n'.repeat(64)]: 1 }, wide, { junk: '\0' }];
+    const hostile = parseJson('{"x\\" text); --":"\');--","__proto__":1,"constructor":2}');
+    const rejected = await write('poison', CREATES, [...poison, {}, hostile]);
+    assert.deepEqual(
+      rejected.map((each) => Number.parseInt(each)).sort((a, b) => a - b),
+      [0, 1, 2, 3, 4, 5],
+    );
+    assert.deepEqual(await rows('select * from poison'), [
+      [null, null, null],
+      ["');--", '1', '2'],
+    ]);
+  });
+
+  void test('rejects only the record that exceeds a limit in DDL or in a row', async () => {
+    const columns = (count: number, value: unknown): object =>
+      Object.fromEntries(Array.from({ length: count }, (_, n) => [`c${n}`, value]));
+    const keyed = { ...CREATES, 'pk.mode': 'record_value' };
     assert.match(
-      away.told[0]!,
-      /127\.0\.0\.1:1\/x \("connection.url"\) does not answer: .*ECONNREFUSED.* It is waited for\.$/,
+      (await write('wide_key', keyed, [columns(33, 1), { id: 1 }])).join('\n'),
+      /^0: .*32 columns[^\n]*$/,
     );
-    const writer = await open(await sink('missing', {}));
-    await assert.rejects(
-      bring(writer, [sinkRecord(0, null, { n: 1 })]),
-      /no table missing.*"auto.create": true/,
+    assert.deepEqual(await rows('select id::int from wide_key'), [[1]]);
+    assert.match(
+      (await write('wide_row', CREATES, [columns(1500, new Date(0)), { n: 1 }])).join('\n'),
+      /^0: .*too big[^\n]*$/,
     );
+    assert.deepEqual(await rows('select n::int from wide_row'), [[1]]);
+  });
+
+  void test('rejects a record with an unknown field if columns may not be added', async () => {
     await rows('create table narrow (n int)');
-    const narrow = await open(await sink('narrow', {}));
-    await assert.rejects(
-      bring(narrow, [sinkRecord(0, null, { n: 1, m: 1 })]),
-      /no column m.*"auto.evolve": true/,
+    assert.match(
+      (await write('narrow', {}, [{ n: 1, m: 1 }, { n: 2 }])).join(),
+      /^0: .*no column "m".*"auto.evolve"/,
     );
+    assert.deepEqual(await rows('select n from narrow'), [[2]]);
+  });
+
+  void test('fails if a column is still missing after DDL', async () => {
+    await rows(`create table undone (n int);
+      create function undo() returns event_trigger language plpgsql as $$ begin
+        if exists (select from pg_attribute where attrelid = 'undone'::regclass and attname = 'm') then
+          alter table undone drop column m;
+        end if; end $$;
+      create event trigger undo on ddl_command_end execute function undo()`);
+    await assert.rejects(write('undone', CREATES, [{ n: 1, m: 1 }]), /still missing/);
+    assert.deepEqual(await rows('select n from undone'), []);
+    await rows('drop event trigger undo');
+  });
+
+  void test('does not commit rows that were encoded for a column that has changed since', async () => {
+    await rows('create table altered (n numeric)');
+    const target = await sink('altered', {});
+    const writer = await open(target);
+    await rows(`create function narrow() returns trigger language plpgsql as $$ begin
+        alter table altered alter n type numeric(5,1); return new; end $$;
+      create trigger narrow after update on altered_offsets execute function narrow()`);
+    await assert.rejects(bring(writer, [sinkRecord(0, null, { n: 1.25 })]), RetriableError);
+    assert.deepEqual(await rows('select n from altered'), []);
+    await target.close?.();
+  });
+
+  void test('applies currentSchema, credentials and a list of servers from the JDBC URL', async () => {
+    await rows('create schema sales; create table sales.routed (id int)');
+    const url = `jdbc:postgresql://127.0.0.1:1,${place.url.split('@')[1]}?currentSchema=sales&user=postgres&ssl=false`;
+    await write('routed', { ...CREATES, 'connection.url': url, 'connection.user': 'unknown' }, [{ id: 1 }]);
+    assert.deepEqual(await rows("select id, to_regclass('public.routed') from sales.routed"), [[1, null]]);
+  });
+
+  void test('folds names to lower case with quote.sql.identifiers=never', async () => {
+    await rows('create table folded (userid int)');
+    const rejected = await write('Folded', { ...CREATES, 'quote.sql.identifiers': 'never' }, [
+      { userId: 1 },
+      { a: 1, A: 2 },
+    ]);
+    assert.match(rejected.join(), /^1: Two fields map to the column "a"/);
+    assert.deepEqual(await rows('select * from folded'), [[1]]);
+  });
+
+  void test("applies db.timezone and timestamp.fields.list under Confluent's class name", async () => {
+    await rows('create table zoned (local timestamptz, day date)');
+    const settings = {
+      ...CREATES,
+      'connector.class': 'io.confluent.connect.jdbc.JdbcSinkConnector',
+      'db.timezone': 'America/New_York',
+      'timestamp.fields.list': 'micros',
+    };
+    const value = { local: '2026-07-01T12:00:00', day: '2026-07-01', at: new Date(0), micros: 7 };
+    assert.match(
+      (await write('zoned', settings, [value, { local: '2026-03-08T02:30:00' }])).join(),
+      /^1: .*does not exist/,
+    );
+    assert.deepEqual(
+      await rows("select (local at time zone 'utc')::text, day::text, at::text, micros::text from zoned"),
+      [['2026-07-01 16:00:00', '2026-07-01', '1969-12-31 19:00:00', '1969-12-31 19:00:00.000007']],
+    );
+  });
+
+  void test('keeps the records of two topics apart with pk.mode=kafka after routing', async () => {
+    const records = ['eu', 'us'].map((originalTopic) => ({
+      ...sinkRecord(0, null, { n: 1 }),
+      originalTopic,
+    }));
+    await writeRecords('merged', { ...CREATES, 'pk.mode': 'kafka', 'insert.mode': 'upsert' }, records);
+    assert.deepEqual(await rows('select __connect_topic from merged order by 1'), [['eu'], ['us']]);
+  });
+
+  void test("applies change events under Debezium's class name", async () => {
+    const target = await openSink({
+      'connector.class': 'io.debezium.connector.jdbc.JdbcSinkConnector',
+      'connection.url': `jdbc:postgresql://${place.url.split('@')[1]}`,
+      'connection.username': 'postgres',
+      'insert.mode': 'upsert',
+      'primary.key.mode': 'record_key',
+      'delete.enabled': true,
+      'truncate.enabled': true,
+      'schema.evolution': 'basic',
+      'field.exclude.list': 'secret',
+    });
+    const events = [
+      ['c', 1],
+      ['t', 0],
+      ['r', 2],
+      ['c', 3],
+      ['u', 2],
+      ['d', 3],
+      [null, 3],
+    ] as const;
+    const records = events.map(([op, id], at) => ({
+      ...sinkRecord(
+        at,
+        { id },
+        op && { op, source: {}, after: 'dt'.includes(op) ? null : { id, lastOp: op, secret: 1 } },
+      ),
+      topic: 'shop.public.Orders',
+    }));
+    assert.deepEqual(await bring(await open(target), records), []);
+    assert.deepEqual(await rows('select to_jsonb(t) from shop_public_orders t'), [[{ id: 2, lastop: 'u' }]]);
+    await target.close?.();
+  });
+
+  void test('keeps rows and offsets in agreement when the connection breaks at any step', async (t) => {
+    const proxy = await startCuttingProxy(place.port);
+    t.after(() => proxy.close());
+    const url = `postgres://127.0.0.1:${proxy.port}${new URL(place.url).pathname}?sslmode=disable`;
+    const records = [{ n: 1 }, { n: 2, m: 'x' }, { n: 1 }, { n: 'x' }].map((value, at) =>
+      sinkRecord(at, null, value),
+    );
+    const steps = await proxy.atEveryStep(async (arm, name) => {
+      const table = `cut_${name}`;
+      const target = await sink(table, {
+        ...CREATES,
+        'connection.url': url,
+        'pk.mode': 'record_value',
+        'pk.fields': 'n',
+      });
+      const writer = await open(target);
+      const rejected: number[] = [];
+      await writer.take(
+        records,
+        4,
+        ({ offset }) => void rejected.push(offset),
+        () => Promise.resolve(),
+      );
+      const state = async (): Promise<unknown[]> =>
+        rows(`select next::int, (select count(*)::int from ${table}) from ${table}_offsets`).catch(() => [
+          [0, 0],
+        ]);
+      arm();
+      await writer.settle(true).catch(async (error: unknown) => {
+        assert.ok(error instanceof RetriableError, String(error));
+        assert.ok(['0,0', '4,2'].includes(String(await state())));
+        assert.equal(await writer.settle(true), 4);
+      });
+      assert.deepEqual([await state(), rejected], [[[4, 2]], [2, 3]]);
+      await target.close?.();
+    });
+    assert.ok(steps >= 10);
   });
 });

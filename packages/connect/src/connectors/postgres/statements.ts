@@ -1,8 +1,12 @@
-// Statements for groups of rows. All rows go as one parameter of JSON, and PostgreSQL itself makes of each field what its column wants: text becomes a timestamp, an object jsonb.
+// Builds the SQL statements for a batch of rows. Each column is one parameter: an array of input texts.
+//
+//     insert into "t" ("id", "at") select c0::bigint, c1::date from unnest($1::text[], $2::text[]) as u(c0, c1)
+//
+// Invariants: changes of one row take effect in the order of their records. Record data reaches SQL only as a
+// parameter or as a quoted identifier.
 
-import { ExactNumber } from '../../data/exact-number.ts';
-import type { ChangeGroup, Row } from './changes.ts';
-import { EpochTime, forColumn } from './epoch-time.ts';
+import type { Row, TablePlan } from './rows.ts';
+import { quoteIdentifier, quoteTable, type TableDefinition } from './table-definition.ts';
 
 export type InsertMode = 'insert' | 'upsert' | 'update';
 
@@ -11,95 +15,74 @@ export interface Statement {
   readonly values: readonly unknown[];
 }
 
-/** The columns of a table, with their types. */
-export type Columns = ReadonlyMap<string, string>;
-
-/** What the table has no column for is left out. */
-export function statementOf(group: ChangeGroup, mode: InsertMode, there: Columns): Statement {
-  const table = quoted(group.table);
-  const keys = group.keyNames.map(name);
-  const fields = group.fieldNames.filter((each) => there.has(each)).map(name);
-  const rows = `json_populate_recordset(null::${table}, $1)`;
-  const same = keys.map((key) => `t.${key} = r.${key}`).join(' and ');
-  const values = [jsonOf(timed(group, there))];
-  if (group.deletes) return { text: `delete from ${table} t using ${rows} r where ${same}`, values };
-  if (mode === 'update') {
-    const set = fields.map((field) => `${field} = r.${field}`).join(', ');
-    return { text: `update ${table} t set ${set} from ${rows} r where ${same}`, values };
+/** Groups rows that one statement can write: same table, action and columns. Groups must run in order. */
+export function groupRows(rows: readonly Row[]): readonly (readonly Row[])[] {
+  const groups: Row[][] = [];
+  /** The newest group of each shape. */
+  const open = new Map<string, number>();
+  /** The group with the newest change of each row. */
+  const newest = new Map<string, number>();
+  for (const row of rows) {
+    if (row.action === 'truncate') open.clear();
+    const shape = `${row.table}\0${row.action}\0${row.keyCount}\0${row.columns.join('\0')}`;
+    let group = open.get(shape);
+    const earlier = row.identity === undefined ? undefined : newest.get(row.identity);
+    // Joining an older group would overtake the earlier change of this row.
+    if (group === undefined || (earlier !== undefined && earlier > group)) {
+      group = groups.push([]) - 1;
+      open.set(shape, group);
+    }
+    groups[group]!.push(row);
+    if (row.identity !== undefined) newest.set(row.identity, group);
   }
-  // A row of defaults needs a column, too.
-  const columns = [...keys, ...fields].join(', ') || name([...there.keys()][0]!);
-  const insert = `insert into ${table} (${columns}) select ${columns} from ${rows}`;
-  if (mode === 'insert') return { text: insert, values };
-  const set = fields.map((field) => `${field} = excluded.${field}`).join(', ');
-  return {
-    text: `${insert} on conflict (${keys.join(', ')}) do ${set === '' ? 'nothing' : `update set ${set}`}`,
-    values,
-  };
+  return groups;
 }
 
-/** What makes the table of a group, and what adds `missing` columns to it. */
-export function createTable(group: ChangeGroup): string {
-  const { keyNames, fieldNames } = group;
-  const columns = [...keyNames, ...fieldNames].flatMap((each) => columnOf(group, each) ?? []);
-  const key = keyNames.length === 0 ? [] : [`primary key (${keyNames.map(name).join(', ')})`];
-  return `create table if not exists ${quoted(group.table)} (${[...columns, ...key].join(', ')})`;
+/** Returns undefined if there is nothing to write: an update without non-key columns. */
+export function writeStatement(
+  rows: readonly Row[],
+  mode: InsertMode,
+  definition: TableDefinition,
+): Statement | undefined {
+  const { action, columns, keyCount } = rows[0]!;
+  const table = quoteTable(rows[0]!.table);
+  // TRUNCATE needs an exclusive lock, and would deadlock with the transactions of other partitions.
+  if (action === 'truncate') return { text: `delete from ${table}`, values: [] };
+  if (columns.length === 0)
+    return { text: `insert into ${table} select from generate_series(1, $1::int)`, values: [rows.length] };
+  const values = columns.map((_, at) => rows.map((row) => row.values[at]));
+  const names = columns.map(quoteIdentifier);
+  const [keys, fields] = [names.slice(0, keyCount), names.slice(keyCount)];
+  const casts = columns.map((name, at) => `u.c${at}::${definition.columns.get(name)!.cast}`);
+  const keyCasts = casts.slice(0, keyCount).join(', ');
+  const selected = casts.map((cast, at) => `${cast} as ${names[at]}`).join(', ');
+  const from = `from unnest(${columns.map((_, at) => `$${at + 1}::text[]`).join(', ')}) with ordinality as u(${columns.map((_, at) => `c${at}`).join(', ')}, position)`;
+  const all = `select ${selected} ${from}`;
+  // The last row of each key wins. PostgreSQL compares the keys, with the equality of the column's type.
+  const newest = `select distinct on (${keyCasts}) ${selected} ${from} order by ${keyCasts}, u.position desc`;
+  const sameKey = keys.map((key) => `t.${key} = r.${key}`).join(' and ');
+  const assign = (source: string): string =>
+    fields.map((field) => `${field} = ${source}.${field}`).join(', ');
+  const insert = `insert into ${table} (${names.join(', ')})`;
+  if (action === 'delete')
+    return { text: `delete from ${table} t using (${all}) r where ${sameKey}`, values };
+  if (mode === 'insert') return { text: `${insert} ${all}`, values };
+  if (mode === 'update')
+    return fields.length === 0
+      ? undefined
+      : { text: `update ${table} t set ${assign('r')} from (${newest}) r where ${sameKey}`, values };
+  const resolution = fields.length === 0 ? 'nothing' : `update set ${assign('excluded')}`;
+  return { text: `${insert} ${newest} on conflict (${keys.join(', ')}) do ${resolution}`, values };
 }
 
-export function addColumns(group: ChangeGroup, missing: readonly string[]): string {
-  const added = missing.map((each) => `add column if not exists ${columnOf(group, each)}`);
-  return `alter table ${quoted(group.table)} ${added.join(', ')}`;
-}
-
-/** Columns that rows have values for. */
-export function columnsWithValues(group: ChangeGroup): readonly string[] {
-  return [...group.keyNames, ...group.fieldNames].filter((each) => columnOf(group, each) !== undefined);
-}
-
-/** A column for what is in the rows; undefined: there is nothing that tells its type. */
-function columnOf({ rows, keyNames }: ChangeGroup, column: string): string | undefined {
-  const value = rows.find((row) => (row[column] ?? null) !== null)?.[column];
-  return value === undefined ? undefined : `${name(column)} ${typeFor(value, keyNames.includes(column))}`;
-}
-
-/** Numbers of JSON may have a fraction later on; keys never do. */
-function typeFor(value: unknown, isKey: boolean): string {
-  if (typeof value === 'string') return 'text';
-  if (typeof value === 'boolean') return 'boolean';
-  if (typeof value === 'bigint' || (isKey && Number.isSafeInteger(value))) return 'bigint';
-  if (typeof value === 'number') return 'numeric';
-  if (value instanceof ExactNumber) return 'numeric';
-  if (value instanceof Uint8Array) return 'bytea';
-  if (value instanceof EpochTime) return value.column;
-  return value instanceof Date ? 'timestamptz' : 'jsonb';
-}
-
-/** Dots divide a schema from its table, as in the well-known JDBC sink. */
-export function quoted(table: string): string {
-  return table.split('.').map(name).join('.');
-}
-
-function name(text: string): string {
-  return `"${text.replaceAll('"', '""')}"`;
-}
-
-/** The rows, with numbers as times where a column has times. */
-function timed({ rows, keyNames, fieldNames }: ChangeGroup, there: Columns): readonly Row[] {
-  const times = [...keyNames, ...fieldNames].filter((each) =>
-    /^(?:date|timestamp)/.test(there.get(each) ?? ''),
-  );
-  if (times.length === 0) return rows;
-  return rows.map((row) => {
-    const changed = times.map((each) => [each, forColumn(row[each], there.get(each)!)]);
-    return { ...row, ...(Object.fromEntries(changed) as Row) };
-  });
-}
-
-function jsonOf(rows: readonly Row[]): string {
-  return JSON.stringify(rows, function (this: Row, field: string, value: unknown) {
-    if (typeof value === 'bigint') return String(value);
-    const given = this[field];
-    // As PostgreSQL writes bytes.
-    return given instanceof Uint8Array ? `\\x${Buffer.from(given).toString('hex')}` : value;
-  });
+/** Returns the CREATE TABLE or ALTER TABLE statement of a plan, or undefined if the table is sufficient. */
+export function ddlStatement(table: string, { added, primaryKey }: TablePlan): string | undefined {
+  const columns = [...added].map(([name, { cast }]) => `${quoteIdentifier(name)} ${cast}`);
+  if (primaryKey !== undefined) {
+    const key =
+      primaryKey.length === 0 ? [] : [`primary key (${primaryKey.map(quoteIdentifier).join(', ')})`];
+    return `create table if not exists ${quoteTable(table)} (${[...columns, ...key].join(', ')})`;
+  }
+  if (columns.length === 0) return undefined;
+  return `alter table ${quoteTable(table)} ${columns.map((column) => `add column if not exists ${column}`).join(', ')}`;
 }

@@ -1,129 +1,101 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ConnectorFailure, type SinkRecord } from '../../connector.ts';
-import { type BulkOptions, bulkItems, readAnswer } from './bulk-request.ts';
+import { ConnectorFailure, RetriableError, type SinkRecord } from '../../connector.ts';
+import { sinkRecord } from '../../testing/open-sink.ts';
+import { type BulkOptions, formatItem, readResponse, toAction, withTimestamp } from './bulk-request.ts';
 
-const CLICKS: BulkOptions = {
-  index: '{topic}-{day}',
+const OPTIONS: BulkOptions = {
+  index: '{topic}',
   indexes: new Map(),
   streams: false,
   timeFields: [],
-  idsFromKeys: () => false,
-  freeIds: false,
+  ids: () => 'key',
+  nullKeys: 'fail',
   versionHeader: undefined,
   nulls: 'delete',
   method: 'insert',
 };
-const record = (offset: number, key: unknown, value: unknown): SinkRecord => ({
-  topic: 'Clicks',
-  partition: 2,
-  offset,
-  timestamp: Date.UTC(2026, 11, 20, 23, 59),
-  key,
-  value,
-  headers: { text: () => '70' } as never,
-});
 
-/** The lines of a request, and what was refused. */
-function sent(records: readonly SinkRecord[], options: BulkOptions): { lines: unknown[]; refused: string[] } {
-  const refused: string[] = [];
-  const items = bulkItems(records, options, ({ offset }, why) =>
-    refused.push(`${offset}: ${(why as Error).message}`),
-  );
-  const lines = items.flatMap(({ lines }) => lines.trim().split('\n'));
-  return { lines: lines.map((line) => JSON.parse(line) as unknown), refused };
+function lines(record: SinkRecord, options: Partial<BulkOptions> = {}): readonly unknown[] {
+  const action = toAction(record, { ...OPTIONS, ...options });
+  if (action === undefined) return [];
+  const source = record.value === null ? undefined : JSON.stringify(record.value);
+  return formatItem({ ...action, source })
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line) as unknown);
 }
 
-void test('each record is a document, its offset the version: a repeated request changes nothing', () => {
-  assert.deepEqual(sent([record(7, 'k', { page: '/' }), record(8, 'k', null)], CLICKS), {
-    lines: [
-      { index: { _index: 'clicks-2026-12-20', _id: 'Clicks+2+7', version: 7, version_type: 'external' } },
-      { page: '/' },
-    ],
-    refused: [],
-  });
-});
-
-void test('keys are ids where they are wanted: null deletes, upsert keeps fields', () => {
-  const stock = { ...CLICKS, index: 'stock', idsFromKeys: () => true };
-  assert.deepEqual(sent([record(7, 'book', { left: 3 }), record(8, 'book', null)], stock).lines, [
-    { index: { _index: 'stock', _id: 'book', version: 7, version_type: 'external' } },
-    { left: 3 },
-    { delete: { _index: 'stock', _id: 'book', version: 8, version_type: 'external' } },
-  ]);
-  assert.deepEqual(sent([record(9, 'book', { left: 2 })], { ...stock, method: 'upsert' }).lines, [
-    { update: { _index: 'stock', _id: 'book', retry_on_conflict: 3 } },
-    { doc: { left: 2 }, doc_as_upsert: true },
+void test('uses the original topic in the id, and the routed topic in the index name', () => {
+  const record = { ...sinkRecord(7, 'k', { n: 1 }), topic: 'All', originalTopic: 'eu' };
+  assert.deepEqual(lines(record, { index: '{topic}-{day}', ids: () => 'offset' }), [
+    { index: { _index: 'all-2026-12-20', _id: 'eu+0+7', version: 7, version_type: 'external_gte' } },
+    { n: 1 },
   ]);
 });
 
-void test('data streams get new documents alone, each with its time', () => {
-  const logs = { ...CLICKS, index: 'logs-shop-${topic}', streams: true, timeFields: ['at', 'made'] };
-  assert.deepEqual(
-    sent([record(7, 'k', { made: 5 }), record(8, 'k', {}), record(9, 'k', null)], logs).lines,
-    [
-      { create: { _index: 'logs-shop-clicks', _id: 'Clicks+2+7' } },
-      { made: 5, '@timestamp': 5 },
-      { create: { _index: 'logs-shop-clicks', _id: 'Clicks+2+8' } },
-      { '@timestamp': '2026-12-20T23:59:00.000Z' },
-    ],
-  );
-});
-
-void test('indexes of single topics, ids of the search engine, and versions of a header', () => {
-  const own = { ...CLICKS, indexes: new Map([['Clicks', 'shop']]), freeIds: true };
-  assert.deepEqual(sent([record(7, 'k', {})], own).lines[0], { index: { _index: 'shop' } });
-  const versioned = { ...CLICKS, index: 'x', versionHeader: 'revision' };
-  assert.deepEqual(sent([record(7, 'k', {})], versioned).lines[0], {
-    index: { _index: 'x', _id: 'Clicks+2+7', version: 70, version_type: 'external' },
+void test('uses keys as ids for deletes and upserts, but not in data streams', () => {
+  assert.deepEqual(lines(sinkRecord(8, 'book', null)), [
+    { delete: { _index: 'clicks', _id: 'book', version: 8, version_type: 'external_gte' } },
+  ]);
+  assert.deepEqual(lines(sinkRecord(9, { b: 1, a: 2 }, { n: 2 }), { method: 'upsert' }), [
+    { update: { _index: 'clicks', _id: '{"a":2,"b":1}', retry_on_conflict: 3 } },
+    { doc: { n: 2 }, doc_as_upsert: true },
+  ]);
+  assert.deepEqual(lines(sinkRecord(7, 'k', {}), { streams: true })[0], {
+    create: { _index: 'clicks', _id: 'clicks+0+7' },
   });
+  assert.deepEqual(lines(sinkRecord(7, null, null)), []);
 });
 
-void test('refuses alone what can be no document', () => {
-  const keyed = { ...CLICKS, idsFromKeys: () => true, nulls: 'fail' } as const;
-  const { lines, refused } = sent(
-    [record(1, 'a', 5), record(2, 'a', null), record(3, 'x'.repeat(513), {}), record(4, 'b', {})],
-    keyed,
-  );
-  assert.equal(lines.length, 2);
-  assert.deepEqual(
-    refused.map((each) => each.slice(0, 14)),
-    ['1: its value is', '2: its value is', '3: its key can'].map((each) => each.slice(0, 14)),
-  );
+void test('applies index mappings of topics, generated ids and version headers', () => {
+  const generated = { indexes: new Map([['clicks', 'shop']]), ids: () => 'generated' as const };
+  assert.deepEqual(lines(sinkRecord(7, 'k', {}), generated)[0], { index: { _index: 'shop' } });
+  const record = { ...sinkRecord(7, 'k', {}), headers: { text: () => '9007199254740993' } as never };
+  assert.equal(toAction(record, { ...OPTIONS, versionHeader: 'revision' })?.version, 9_007_199_254_740_993n);
 });
 
-void test('tells items apart: done, refused for ever, to be sent again', () => {
-  const records = [1, 2, 3, 4].map((offset) => record(offset, 'k', {}));
-  const items = bulkItems(records, CLICKS, () => {});
-  const answer = (...statuses: readonly [number, string?][]): Parameters<typeof readAnswer>[0] => ({
-    errors: true,
-    items: statuses.map(([status, type]) => ({
-      index: { status, ...(type === undefined ? {} : { error: { type, reason: 'so it is' } }) },
-    })),
-  });
-  const refused: number[] = [];
-  const refuse = ({ offset }: SinkRecord): void => void refused.push(offset);
-  readAnswer(
-    answer([201], [409, 'version_conflict_engine_exception'], [400, 'mapper_parsing_exception'], [200]),
-    items,
-    refuse,
+void test('takes @timestamp from the configured field, the document, or the record', () => {
+  const times = [{ made: 5, '@timestamp': 6 }, { '@timestamp': 6 }, {}].map(
+    (source) =>
+      (withTimestamp(source, sinkRecord(0, null, source), ['at', 'made']) as Record<string, unknown>)[
+        '@timestamp'
+      ],
   );
-  assert.deepEqual(refused, [3]);
-  for (const [status, type] of [
-    [429, 'es_rejected_execution_exception'],
-    [503, 'unavailable_shards_exception'],
-    [403, 'cluster_block_exception'],
-  ] as const)
-    assert.throws(
-      () => readAnswer(answer([400, 'mapper_parsing_exception'], [status, type]), items, refuse),
-      new RegExp(`does not take records now: ${type}: so it is`),
-    );
-  assert.deepEqual(refused, [3]);
-  // Somebody else was at the document: the update is not there.
-  const conflict = {
-    errors: true,
-    items: [{ update: { status: 409, error: { type: 'version_conflict_engine_exception' } } }],
-  };
-  assert.throws(() => readAnswer(conflict, items, refuse), /does not take records now/);
-  assert.throws(() => readAnswer(answer([403, 'security_exception']), items, refuse), ConnectorFailure);
+  assert.deepEqual(times, [5, 6, '2026-12-20T23:59:00.000Z']);
+});
+
+void test('rejects records without a valid id, value or index name', () => {
+  for (const key of [null, '', 'x'.repeat(513), '\ud800'])
+    assert.throws(() => lines(sinkRecord(1, key, {})), /document id/);
+  assert.throws(() => lines(sinkRecord(1, 'k', null), { nulls: 'fail' }), /behavior.on.null.values/);
+  for (const topic of ['*', 'a,b', '__all', '..', 'a/b'])
+    assert.throws(() => lines({ ...sinkRecord(1, 'k', {}), topic }), /not a valid index name/);
+});
+
+void test("classifies each item as stored, the record's fault, the destination's or the operator's", () => {
+  const action = toAction(sinkRecord(1, 'k', {}), OPTIONS)!;
+  const outcome = (status: number, type?: string, reason = ''): string =>
+    readResponse({ items: [{ index: { status, error: type && { type, reason } } }] }, [action])[0]!.outcome;
+  assert.equal(outcome(201), 'stored');
+  assert.equal(
+    outcome(409, 'version_conflict_engine_exception', 'current version [5] is higher'),
+    'conflict',
+  );
+  assert.equal(
+    outcome(400, 'mapper_parsing_exception', "Preview of field's value: 'no write index'"),
+    'rejected',
+  );
+  assert.equal(outcome(500, 'array_index_out_of_bounds_exception'), 'rejected');
+  assert.throws(() => outcome(429, 'es_rejected_execution_exception'), RetriableError);
+  assert.throws(() => outcome(503, 'unavailable_shards_exception'), RetriableError);
+  assert.throws(() => outcome(403, 'cluster_block_exception'), RetriableError);
+  assert.throws(() => outcome(400, 'index_closed_exception'), RetriableError);
+  assert.throws(() => outcome(409, 'version_conflict_engine_exception'), RetriableError);
+  assert.throws(() => outcome(403, 'security_exception'), ConnectorFailure);
+  assert.throws(
+    () => outcome(400, 'illegal_argument_exception', 'no write index is defined'),
+    ConnectorFailure,
+  );
+  assert.throws(() => readResponse({ errors: false, items: [] }, [action]), ConnectorFailure);
 });

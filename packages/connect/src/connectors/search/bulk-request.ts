@@ -1,122 +1,170 @@
-// Records as a `_bulk` request of Elasticsearch and OpenSearch, and what its answer says of each.
+// Builds the items of a `_bulk` request of Elasticsearch or OpenSearch, and classifies the response to each.
 //
-//     {"index":{"_index":"clicks","_id":"clicks+0+17","version":17,"version_type":"external"}}
+//     {"index":{"_index":"clicks","_id":"clicks+0+17","version":17,"version_type":"external_gte"}}
 //     {"page":"/books"}
 //
-// The offset is the version: what is there in this version or a newer one stays, so that a repeated request and one that comes late change nothing.
-// Must stay true: an item that may succeed later fails the whole request, which is then sent again; one that never will is refused alone.
+// The offset is the document's version, so a request that arrives late cannot replace a newer document.
+//
+// Invariants: without keys, every record has its own id, even if several topics are routed to one index. If an
+// item can succeed later, the whole request is retried.
 
+import { ConnectorFailure, RecordError, RetriableError, type SinkRecord } from '../../connector.ts';
+import { isNumeric } from '../../data/exact-number.ts';
 import { READABLE, toPayload } from '../../data/payload.ts';
-import { ConnectorFailure, type Refuse, type SinkRecord } from '../../connector.ts';
+import { getField, isPlainObject } from '../../data/schema.ts';
 
 export interface BulkOptions {
-  /** `{topic}`, `{day}` and `{month}` stand for what they say. */
+  /** The index name. `{topic}`, `{day}` and `{month}` are replaced. */
   readonly index: string;
-  /** Indexes of single topics. */
+  /** Index names of individual topics. */
   readonly indexes: ReadonlyMap<string, string>;
-  /** It names data streams, which only grow: they take new documents alone, each with its time. */
+  /** Whether the names are data streams, which are append-only and need `@timestamp`. */
   readonly streams: boolean;
-  /** Of a data stream: the first of these fields that a record has is its time; else the record's own. */
+  /** The first of these fields that a record has becomes `@timestamp`. Fallback: the record's timestamp. */
   readonly timeFields: readonly string[];
-  /** Whether the ids of a topic's documents are the records' keys; else topic, partition and offset. */
-  readonly idsFromKeys: (topic: string) => boolean;
-  /** The search engine makes ids: a repeated request makes more documents. */
-  readonly freeIds: boolean;
-  /** The header with the version of a document; without it the offset is. */
+  /** The source of ids: the record's key, its topic, partition and offset, or the search engine. */
+  readonly ids: (topic: string) => 'key' | 'offset' | 'generated';
+  /** What a null key does if ids are keys. */
+  readonly nullKeys: 'offset' | 'fail';
+  /** The header that holds the version. Default: the offset is the version. */
   readonly versionHeader: string | undefined;
   readonly nulls: 'delete' | 'ignore' | 'fail';
-  /** `upsert`: fields that a document has and the record has not stay. */
+  /** `upsert` keeps the fields of the stored document that the record lacks. */
   readonly method: 'insert' | 'upsert';
 }
 
-/** One record of a request: its lines, and the record if the answer is about it. */
-export interface BulkItem {
+/** What a record does in an index, apart from the document. */
+export interface BulkAction {
   readonly record: SinkRecord;
-  readonly lines: string;
+  readonly type: 'index' | 'create' | 'update' | 'delete';
+  readonly index: string;
+  readonly id: string | undefined;
+  readonly version: bigint | undefined;
 }
 
-/** What to send; records that cannot be sent are refused. */
-export function bulkItems(
-  records: readonly SinkRecord[],
-  options: BulkOptions,
-  refuse: Refuse,
-): readonly BulkItem[] {
-  return records.flatMap((record) => {
-    try {
-      const lines = linesOf(record, options);
-      return lines === undefined ? [] : [{ record, lines }];
-    } catch (why) {
-      refuse(record, why);
-      return [];
-    }
-  });
-}
-
-/** undefined: there is nothing to do. */
-function linesOf(record: SinkRecord, options: BulkOptions): string | undefined {
-  const { topic } = record;
-  const value = toPayload(record.valueSchema, record.value, READABLE);
-  const byKey = options.idsFromKeys(topic) && record.key !== null;
-  const _index = indexOf(record, options);
-  const name = options.freeIds ? { _index } : { _index, _id: idOf(record, byKey) };
-  if (value === null) {
-    if (options.nulls === 'fail') throw new Error('its value is null ("behavior.on.null.values")');
-    // Without a key there is nothing that it could delete, and a data stream forgets nothing.
-    if (options.nulls === 'ignore' || !byKey || options.streams || options.freeIds) return undefined;
-    return `${JSON.stringify({ delete: { ...name, ...versionOf(record, options) } })}\n`;
-  }
-  if (typeof value !== 'object' || Array.isArray(value))
-    throw new TypeError('its value is no JSON object, which a document has to be');
-  if (options.streams)
-    return `${JSON.stringify({ create: name })}\n${JSON.stringify(timed(record, value, options.timeFields))}\n`;
-  if (options.method === 'upsert')
-    return `${JSON.stringify({ update: { ...name, retry_on_conflict: 3 } })}\n${JSON.stringify({ doc: value, doc_as_upsert: true })}\n`;
-  const version = options.freeIds ? {} : versionOf(record, options);
-  return `${JSON.stringify({ index: { ...name, ...version } })}\n${JSON.stringify(value)}\n`;
-}
-
-function versionOf({ offset, headers }: SinkRecord, { versionHeader }: BulkOptions): object {
-  const version = versionHeader === undefined ? offset : Number(headers.text(versionHeader) ?? Number.NaN);
-  if (!Number.isSafeInteger(version) || version < 0)
-    throw new TypeError(
-      `its header "${versionHeader}" is no version: a whole number ("external.version.header")`,
-    );
-  return { version, version_type: 'external' };
-}
-
-function timed({ timestamp }: SinkRecord, value: object, fields: readonly string[]): object {
-  const of = value as Record<string, unknown>;
-  const field = fields.find((each) => (of[each] ?? null) !== null);
-  const time = field === undefined ? new Date(Math.max(0, timestamp)).toISOString() : of[field];
-  return { ...value, '@timestamp': time };
+export interface BulkItem extends BulkAction {
+  /** The document as JSON text. Undefined for a delete. */
+  readonly source: string | undefined;
 }
 
 const MAX_ID_BYTES = 512;
+const MAX_INDEX_BYTES = 255;
+const INVALID_INDEX = /^$|^[-_+]|^\.\.?$|[\\/*?"<>|,#: \p{Cc}\p{Cs}]/u;
 
-function idOf({ topic, partition, offset, key }: SinkRecord, byKey: boolean): string {
-  if (!byKey) return `${topic}+${partition}+${offset}`;
-  const id = typeof key === 'string' ? key : JSON.stringify(key);
-  if (id === '' || Buffer.byteLength(id) > MAX_ID_BYTES)
-    throw new Error(`its key cannot be an id: it has to be of 1 to ${MAX_ID_BYTES} bytes`);
+/** Returns undefined if the record is skipped. @throws RecordError or DataError */
+export function toAction(record: SinkRecord, options: BulkOptions): BulkAction | undefined {
+  let ids = options.ids(record.topic);
+  // A data stream cannot replace a document, so it would drop every record of a key but the first.
+  if (ids === 'key' && options.streams) ids = 'offset';
+  if (record.value === null) {
+    if (options.nulls === 'fail')
+      throw new RecordError('The value is null. Set "behavior.on.null.values" to ignore or delete.');
+    if (options.nulls === 'ignore' || ids !== 'key' || record.key === null) return undefined;
+  }
+  if (ids === 'key' && record.key === null) {
+    if (options.nullKeys === 'fail')
+      throw new RecordError('The key is null, but it is the document id. Set "key.ignore" to true.');
+    ids = 'offset';
+  }
+  const { originalTopic = record.topic, partition, offset } = record;
+  const id =
+    ids === 'generated'
+      ? undefined
+      : ids === 'key'
+        ? keyId(record)
+        : `${originalTopic}+${partition}+${offset}`;
+  let type: BulkAction['type'] = options.method === 'upsert' ? 'update' : 'index';
+  if (record.value === null) type = 'delete';
+  else if (options.streams) type = 'create';
+  // An update increments the version by one, so a later delete cannot use the offset as its version.
+  const versioned = id !== undefined && !options.streams && options.method === 'insert';
+  return {
+    record,
+    type,
+    id,
+    index: indexName(record, options),
+    version: versioned ? versionOf(record, options) : undefined,
+  };
+}
+
+function keyId({ key, keySchema }: SinkRecord): string {
+  const payload = toPayload(keySchema, key, READABLE);
+  const id =
+    typeof payload === 'string' ? payload : JSON.stringify(sortFields(payload, keySchema === undefined));
+  if (id === '' || !id.isWellFormed() || Buffer.byteLength(id) > MAX_ID_BYTES)
+    throw new RecordError(
+      `The key is the document id, so it must be 1 to ${MAX_ID_BYTES} bytes of valid Unicode.`,
+    );
   return id;
 }
 
-/** Names of indexes have small letters alone. */
-export function indexOf({ topic, timestamp }: SinkRecord, { index, indexes }: BulkOptions): string {
-  const day = (): string => new Date(Math.max(0, timestamp)).toISOString().slice(0, 10);
-  return (indexes.get(topic) ?? index)
-    .replaceAll(/\$?\{(topic|day|month)\}/g, (_, what) =>
-      what === 'topic' ? topic : day().slice(0, what === 'day' ? 10 : 7),
+/** The order of a JSON object's fields is arbitrary, and must not change the id. */
+function sortFields(value: unknown, schemaless: boolean): unknown {
+  if (!schemaless || isNumeric(value)) return value;
+  if (Array.isArray(value)) return value.map((item) => sortFields(item, true));
+  if (!isPlainObject(value)) return value;
+  return Object.fromEntries(
+    Object.keys(value)
+      .sort()
+      .map((name) => [name, sortFields(value[name], true)]),
+  );
+}
+
+function versionOf({ offset, headers }: SinkRecord, { versionHeader }: BulkOptions): bigint {
+  if (versionHeader === undefined) return BigInt(offset);
+  const text = headers.text(versionHeader) ?? '';
+  if (/^\d{1,19}$/.test(text) && BigInt(text) <= 9_200_000_000_000_000_000n) return BigInt(text);
+  throw new RecordError(
+    `The header "${versionHeader}" ("external.version.header") must hold a non-negative integer.`,
+  );
+}
+
+function indexName({ topic, timestamp }: SinkRecord, { index, indexes }: BulkOptions): string {
+  const name = (indexes.get(topic) ?? index)
+    .replaceAll(/\$?\{(topic|day|month)\}/g, (_, part) =>
+      part === 'topic' ? topic : isoTimestamp(timestamp).slice(0, part === 'day' ? 10 : 7),
     )
-    .toLowerCase();
+    .toLowerCase()
+    .replace(/^[-_]/, '');
+  if (INVALID_INDEX.test(name) || Buffer.byteLength(name) > MAX_INDEX_BYTES)
+    throw new RecordError(`${JSON.stringify(name.slice(0, 100))} is not a valid index name.`);
+  return name;
 }
 
-export interface BulkAnswer {
-  readonly errors: boolean;
-  readonly items: readonly Readonly<Record<string, ItemAnswer>>[];
+function isoTimestamp(timestamp: number): string {
+  const text = new Date(Math.max(0, timestamp)).toJSON() as string | null;
+  if (text?.length !== 24)
+    throw new RecordError(`The record's timestamp ${timestamp} is after the year 9999.`);
+  return text;
 }
 
-interface ItemAnswer {
+/** Adds the field that a data stream needs. A `@timestamp` that the document already has is kept. */
+export function withTimestamp(
+  source: object,
+  { timestamp }: SinkRecord,
+  timeFields: readonly string[],
+): object {
+  const field = [...timeFields, '@timestamp'].find((name) => (getField(source, name) ?? null) !== null);
+  return { ...source, '@timestamp': field === undefined ? isoTimestamp(timestamp) : getField(source, field) };
+}
+
+/** Returns the item's lines of the request body. */
+export function formatItem({ type, index, id, version, source }: BulkItem): string {
+  let metadata = `"_index":${JSON.stringify(index)}`;
+  if (id !== undefined) metadata += `,"_id":${JSON.stringify(id)}`;
+  if (version !== undefined) metadata += `,"version":${version},"version_type":"external_gte"`;
+  if (type === 'update')
+    return `{"update":{${metadata},"retry_on_conflict":3}}\n{"doc":${source},"doc_as_upsert":true}\n`;
+  return `{"${type}":{${metadata}}}\n${source === undefined ? '' : `${source}\n`}`;
+}
+
+export type ItemResult =
+  | { readonly outcome: 'stored' }
+  | { readonly outcome: 'rejected'; readonly error: RecordError }
+  /** The stored document has a higher version. */
+  | { readonly outcome: 'conflict'; readonly error: RecordError; readonly storedVersion: bigint };
+
+interface ItemResponse {
   readonly status: number;
   readonly error?: {
     readonly type?: string;
@@ -125,32 +173,52 @@ interface ItemAnswer {
   };
 }
 
-/** Refusals that pass by: the disk is full, the index is being made. */
-const PASSING = new Set([
-  'cluster_block_exception',
-  'index_not_found_exception',
-  'unavailable_shards_exception',
-]);
+const STORED: ItemResult = { outcome: 'stored' };
+/** Conditions of the cluster or the index that have a 4xx status. `validation_exception` is the shard limit. */
+const RETRIABLE_TYPES =
+  /^(?:cluster_block|index_not_found|index_closed|index_create_block|validation)_exception$/;
+/** Bugs of the search engine's parser. They have status 500, but the same document always triggers them. */
+const PARSER_CRASHES = /^(?:null_pointer|\w*index_out_of_bounds|class_cast|stack_overflow|arithmetic)_/;
+const MISCONFIGURED = /no write index|op_type of create|pipeline with id|routing is required/;
 
-/** @throws Error when an item may succeed later; ConnectorFailure when we may not write */
-export function readAnswer({ errors, items }: BulkAnswer, sent: readonly BulkItem[], refuse: Refuse): void {
-  if (!errors) return;
-  const refused: (readonly [SinkRecord, Error])[] = [];
-  for (const [at, item] of items.entries()) {
-    const [[action, answer] = []] = Object.entries(item);
-    if (answer === undefined || answer.status < 300) continue;
-    // There is this version or a newer one; or there was nothing to delete. Of an update it means that somebody else was at it.
-    if (answer.status === 409 && action !== 'update') continue;
-    if (answer.status === 404 && answer.error === undefined) continue;
-    const { type = `status ${answer.status}`, reason = '', caused_by: cause } = answer.error ?? {};
-    const why = `${type}: ${reason}${cause?.reason === undefined ? '' : ` (${cause.reason})`}`;
-    if (type === 'security_exception')
+/**
+ * Returns one result for each item of the request.
+ *
+ * @throws RetriableError if an item can succeed later
+ * @throws ConnectorFailure if no item can succeed with this configuration
+ */
+export function readResponse(response: unknown, sent: readonly BulkAction[]): readonly ItemResult[] {
+  const { items } = (response ?? {}) as { items?: readonly Record<string, ItemResponse | undefined>[] };
+  return sent.map(({ type, version }, at) => {
+    const item = items?.length === sent.length ? items[at]?.[type] : undefined;
+    if (typeof item?.status !== 'number')
       throw new ConnectorFailure(
-        `The search engine does not let us write: ${why}. Check what the user of "connection.username" may do.`,
+        'The response to a bulk request does not match its items. Check "connection.url".',
       );
-    if (answer.status === 409 || answer.status === 429 || answer.status >= 500 || PASSING.has(type))
-      throw new Error(`The search engine does not take records now: ${why}`);
-    refused.push([sent[at]!.record, new Error(why)]);
-  }
-  for (const [record, why] of refused) refuse(record, why);
+    const { status, error } = item;
+    // 404 without an error: the document to delete does not exist. 409 on create: an earlier attempt stored it.
+    if (status < 300 || (status === 404 && error === undefined) || (status === 409 && type === 'create'))
+      return STORED;
+    const { type: kind = `status ${status}`, reason = '', caused_by: cause } = error ?? {};
+    const detail = `${kind}: ${reason}${cause?.reason === undefined ? '' : ` (${cause.reason})`}`.slice(
+      0,
+      1000,
+    );
+    const stored = status === 409 && version !== undefined ? /current version \[(\d+)\]/.exec(reason) : null;
+    const rejection = new RecordError(`The search engine rejected the document: ${detail}`);
+    if (stored !== null) return { outcome: 'conflict', error: rejection, storedVersion: BigInt(stored[1]!) };
+    if (kind === 'security_exception')
+      throw new ConnectorFailure(
+        `The search engine denied the write: ${detail}. Check the user's privileges.`,
+      );
+    if (!kind.includes('parsing') && MISCONFIGURED.test(reason))
+      throw new ConnectorFailure(`The index does not accept writes of this connector: ${detail}`);
+    if (
+      [408, 409, 429].includes(status) ||
+      RETRIABLE_TYPES.test(kind) ||
+      (status >= 500 && !PARSER_CRASHES.test(kind))
+    )
+      throw new RetriableError(`The search engine is temporarily unavailable: ${detail}`);
+    return { outcome: 'rejected', error: rejection };
+  });
 }

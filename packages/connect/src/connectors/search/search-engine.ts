@@ -1,90 +1,95 @@
-// A search engine of one or more addresses: the next is asked when one does not answer. Requests are plain HTTP, which Elasticsearch and OpenSearch both take.
+// An HTTP client for Elasticsearch and OpenSearch. It fails over to the next address when one is unavailable.
 
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { ConnectorFailure, RetriableError } from '../../connector.ts';
-import { type HttpTarget, refuseLogin, request } from '../http-request.ts';
+import { exchange, type HttpResponse, type HttpTarget } from '../http-request.ts';
 
-const LOGIN = '"connection.username" and "connection.password"';
-
-interface Asked {
+export interface SearchRequest {
   readonly method: 'GET' | 'POST' | 'PUT';
   readonly path: string;
   readonly body?: string;
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 export class SearchEngine {
   readonly #target: HttpTarget;
-  readonly #places: readonly string[];
+  readonly #urls: readonly string[];
   readonly #compressed: boolean;
-  #at = 0;
+  #current = 0;
 
-  /** @param compressed whether bodies are sent with gzip */
-  constructor(target: HttpTarget, places: readonly string[], compressed: boolean) {
+  /** @param compressed whether request bodies are compressed with gzip */
+  constructor(target: HttpTarget, urls: readonly string[], compressed: boolean) {
     this.#target = target;
-    this.#places = places;
+    this.#urls = urls;
     this.#compressed = compressed;
   }
 
-  /** @throws ConnectorFailure when it is none, or does not let us in */
-  async lookAt(): Promise<void> {
-    const response = await this.ask({ method: 'GET', path: '/' });
-    const said = (await response.json().catch(() => undefined)) as
-      | { version?: { number?: string } }
-      | undefined;
-    if (response.ok && said?.version?.number === undefined)
+  /** @throws ConnectorFailure if the server is not a search engine, or rejects the credentials */
+  async ping(): Promise<void> {
+    const { status, text } = await this.send({ method: 'GET', path: '/' });
+    if (status < 300 && !/"version"\s*:\s*\{/.test(text))
       throw new ConnectorFailure(
-        `What answers at ${this.#place} is neither Elasticsearch nor OpenSearch. Check "connection.url".`,
+        'The server is neither Elasticsearch nor OpenSearch. Check "connection.url".',
       );
   }
 
-  /** Whatever it answers, but that we may not come in. @throws ConnectorFailure for that; Error when nothing answers */
-  async ask({ method, path, body, signal }: Asked): Promise<Response> {
+  /**
+   * Returns the response if the request succeeded or was rejected for its content or a missing privilege.
+   *
+   * @throws RetriableError if the search engine is unavailable or overloaded
+   * @throws ConnectorFailure if it rejects the credentials
+   */
+  async send({ method, path, body, signal }: SearchRequest): Promise<HttpResponse> {
     const headers: Record<string, string> = {
       'content-type': path === '/_bulk' ? 'application/x-ndjson' : 'application/json',
     };
-    let sent: string | Uint8Array<ArrayBuffer> | null = body ?? null;
+    let payload: string | Uint8Array<ArrayBuffer> | null = body ?? null;
     if (body !== undefined && this.#compressed) {
       headers['content-encoding'] = 'gzip';
-      sent = await promisify(gzip)(body);
+      payload = await promisify(gzip)(body);
     }
+    const current = this.#current;
+    const url = this.#urls[current]!;
     try {
-      const response = await request(
+      const response = await exchange(
         this.#target,
-        `${this.#place}${path}`,
-        { method, headers, body: sent },
+        `${url}${path}`,
+        { method, headers, body: payload },
         signal,
       );
-      if (response.status === 403) await this.#blocked(response);
-      refuseLogin(this.#target, response, LOGIN);
+      const { status, text } = response;
+      if (status === 401)
+        throw new ConnectorFailure(
+          'The search engine rejected the credentials (401). Check "connection.username" and "connection.password".',
+        );
+      // A cluster that is temporarily read-only responds with 403.
+      if (
+        status >= 500 ||
+        status === 408 ||
+        status === 429 ||
+        (status === 403 && text.includes('cluster_block'))
+      )
+        throw new RetriableError(
+          `The search engine at ${url} responded with ${status}: ${text.slice(0, 300)}`,
+        );
       return response;
     } catch (error) {
-      if (!(error instanceof ConnectorFailure)) this.#at++;
+      if (error instanceof RetriableError) this.#current = (current + 1) % this.#urls.length;
       throw error;
     }
   }
+}
 
-  /** The answer's JSON. @throws Error with what it says when it refuses, for now */
-  async asked<T>(what: Asked): Promise<T> {
-    const response = await this.ask(what);
-    if (response.ok) return (await response.json()) as T;
-    const cure = response.status === 413 ? ' Lower "bulk.size.bytes".' : '';
-    const place = this.#place;
-    this.#at++;
-    throw new RetriableError(
-      `The search engine at ${place} answers ${response.status}: ${(await response.text()).slice(0, 300)}${cure}`,
-    );
+/** Returns the JSON body of a successful response. @throws ConnectorFailure for any other response */
+export function requireJson(response: HttpResponse, action: string): unknown {
+  try {
+    if (response.status < 300) return JSON.parse(response.text) as unknown;
+  } catch {
+    // The error below quotes the body.
   }
-
-  /** A cluster that is read-only for now answers as if we had no rights. */
-  async #blocked(response: Response): Promise<void> {
-    const said = await response.text();
-    if (said.includes('cluster_block'))
-      throw new RetriableError(`The search engine takes no records now: ${said.slice(0, 300)}`);
-  }
-
-  get #place(): string {
-    return this.#places[this.#at % this.#places.length]!;
-  }
+  const hint = response.status === 403 ? `Check the user's privileges.` : 'Check "connection.url".';
+  throw new ConnectorFailure(
+    `Cannot ${action}: the search engine responded with ${response.status}: ${response.text.slice(0, 300)}. ${hint}`,
+  );
 }

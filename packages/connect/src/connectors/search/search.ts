@@ -1,138 +1,180 @@
-// Sink `search`: records as documents of Elasticsearch 7 to 9 or OpenSearch. Settings have the names of the well-known sink connectors.
+// The `search` sink: writes records as documents of Elasticsearch 7 to 9 or OpenSearch. Its configs and their
+// semantics are those of Confluent's Elasticsearch sink and Aiven's OpenSearch sink.
 
 import { readFile } from 'node:fs/promises';
-import { ConnectorFailure, defineSink, type Refuse } from '../../connector.ts';
+import { ConnectorFailure, defineSink } from '../../connector.ts';
 import {
   choice,
   flag,
   list,
   optional,
+  readablePath,
   secret,
+  type SettingsOf,
   text,
   urls,
   whole,
-  type SettingsOf,
-  readablePath,
 } from '../../settings/setting.ts';
 import { firstLook } from '../../sink/first-look.ts';
 import { messageOf } from '../../sink/patience.ts';
-import { basicLogin } from '../http-request.ts';
-import {
-  type BulkAnswer,
-  type BulkItem,
-  bulkItems,
-  type BulkOptions,
-  indexOf,
-  readAnswer,
-} from './bulk-request.ts';
+import type { SinkSettings } from '../../sink/sink-settings.ts';
+import { basicLogin, PROXY_UNSUPPORTED, TLS_UNSUPPORTED } from '../http-request.ts';
+import { RETRY_SETTINGS, retryPolicy } from '../retry-settings.ts';
+import type { BulkOptions } from './bulk-request.ts';
+import { IndexCatalog } from './index-catalog.ts';
 import { SearchEngine } from './search-engine.ts';
-import { SearchPlaces } from './search-places.ts';
+import { type Rejection, SearchWriter, type SearchWriterOptions } from './search-writer.ts';
 
 const SETTINGS = {
-  'connection.url': urls('where the search engine answers; the others are asked when one does not'),
-  'connection.username': optional(text('who logs in')),
-  'connection.password': optional(secret(text('and with which password'))),
-  index: text('the index of a record; {topic}, {day} and {month} stand for what they say', {
-    default: '{topic}',
+  'connection.url': urls('the addresses of the search engine; the next one is used when one is unavailable'),
+  'connection.username': optional(text('the user')),
+  'connection.password': optional(secret(text('the password'))),
+  'elastic.security.protocol': choice('SSL: every address must use https', ['PLAINTEXT', 'SSL'], {
+    default: 'PLAINTEXT',
   }),
-  'topic.to.external.resource.mapping': optional(list('indexes of single topics: topic:index')),
+  index: text('the index name; {topic}, {day} and {month} are replaced', { default: '{topic}' }),
+  'topic.to.external.resource.mapping': optional(list('indexes of individual topics, as topic:index')),
+  'topic.index.map': optional(list('the former name of topic.to.external.resource.mapping')),
   'external.resource.usage': choice(
-    'what those are: data streams take new documents alone',
+    'what those names are; aliases and data streams must exist',
     ['disabled', 'index', 'datastream', 'alias_index', 'alias_datastream'],
     { default: 'disabled' },
   ),
-  'template.file': optional(
-    readablePath(text('a file with an index template as JSON, which is put there first')),
-  ),
-  'data.stream.type': choice(
-    'which data streams take the records, instead of indexes',
-    ['none', 'logs', 'metrics'],
-    {
-      default: 'none',
-    },
-  ),
-  'data.stream.dataset': optional(text('the second part of their name')),
-  'data.stream.namespace': text('the third part; {topic} stands for the topic', { default: '{topic}' }),
+  'template.file': optional(readablePath(text('a JSON file with an index template, which is stored first'))),
+  'data.stream.type': text('the first part of the data stream name, such as logs; none writes to indexes', {
+    default: 'none',
+  }),
+  'data.stream.dataset': optional(text('the second part of the name')),
+  'data.stream.namespace': text('the third part of the name; ${topic} is replaced', { default: '${topic}' }),
+  'data.stream.enabled': flag('whether each topic is written to a data stream of its name', {
+    default: false,
+  }),
+  'data.stream.prefix': optional(text('a prefix for those data streams, joined with -')),
   'data.stream.timestamp.field': optional(
-    list(
-      "fields with the time of a record, of which the first there is counts; without them the record's own time",
-    ),
+    list("candidate fields for @timestamp; by default the document's own, or the record's timestamp"),
   ),
-  'key.ignore': flag(
-    'whether ids are topic, partition and offset: each record is a document. Else the key is the id, and the newest record of a key the document',
-    { default: false },
+  'key.ignore': flag('true: the document id is topic+partition+offset. false: it is the key', {
+    default: false,
+  }),
+  'topic.key.ignore': optional(list('topics for which key.ignore is true')),
+  'key.ignore.id.strategy': choice(
+    'the document id if the key is ignored; none lets the search engine generate it',
+    ['topic.partition.offset', 'record.key', 'none'],
+    { default: 'topic.partition.offset' },
   ),
-  'topic.key.ignore': optional(list('topics of which that is so')),
   'use.autogenerated.ids': flag(
-    'whether the search engine makes ids: faster, but a repeated record is another document',
+    'whether the search engine generates ids, so a retry can duplicate documents',
     {
       default: false,
     },
   ),
-  'external.version.header': optional(
-    text('the header with the version of a document; without it the offset is'),
-  ),
-  'write.method': choice(
-    'whether a document is replaced, or keeps fields that the record has not',
-    ['insert', 'upsert'],
-    {
-      default: 'insert',
-    },
-  ),
-  'behavior.on.null.values': choice('what a record without a value does', ['delete', 'ignore', 'fail'], {
-    default: 'delete',
+  'schema.ignore': flag("whether the record's schema is not used to map new fields", { default: false }),
+  'topic.schema.ignore': optional(list('topics for which schema.ignore is true')),
+  'compact.map.entries': flag('whether a map with string keys is an object instead of an array of entries', {
+    default: true,
   }),
-  'behavior.on.malformed.documents': choice(
-    'what a document does that is refused: as errors.tolerance says (fail), or be passed over',
-    ['fail', 'warn', 'ignore'],
+  'external.version.header': optional(text("the header with the document's version; by default the offset")),
+  'write.method': choice('upsert keeps the stored fields that the record lacks', ['insert', 'upsert'], {
+    default: 'insert',
+  }),
+  'index.write.method': optional(choice("Aiven's name for write.method", ['insert', 'upsert'])),
+  'behavior.on.null.values': choice(
+    "what a null value does; ignore under Aiven's class names",
+    ['fail', 'ignore', 'delete'],
     { default: 'fail' },
   ),
-  'batch.size': whole('records in one request', { default: 2000, min: 1 }),
-  'bulk.size.bytes': whole('bytes in one request, unless one record has more', {
+  'behavior.on.null.keys': choice(
+    "offset: a null key gets the id topic+partition+offset; fail under another connector's class name",
+    ['offset', 'fail'],
+    { default: 'offset' },
+  ),
+  'behavior.on.malformed.documents': choice(
+    'what a document does that the index cannot store; fail and report follow errors.tolerance',
+    ['fail', 'warn', 'ignore', 'report'],
+    { default: 'fail' },
+  ),
+  'behavior.on.version.conflict': optional(
+    choice(
+      'what a record does if the stored document has a higher version; overwrite, or ignore with a version header',
+      ['overwrite', 'fail', 'warn', 'ignore', 'report'],
+    ),
+  ),
+  'drop.invalid.message': flag(
+    'whether a record without a valid id, version or index is logged and skipped',
+    {
+      default: false,
+    },
+  ),
+  'batch.size': whole('maximum number of records in one request', { default: 2000, min: 1 }),
+  'bulk.size.bytes': whole('maximum size of one request, unless it has one record; -1 for no limit', {
     default: 5_242_880,
-    min: 1,
+    min: -1,
   }),
-  'connection.compression': flag('whether requests are compressed', { default: false }),
-  'read.timeout.ms': whole('ms that an answer may take', { default: 30_000, min: 1 }),
+  'connection.compression': flag('whether requests are compressed with gzip', { default: false }),
+  'read.timeout.ms': whole('time limit of one request', { default: 30_000, min: 1, max: 2 ** 31 - 1 }),
+  ...RETRY_SETTINGS,
 };
+
+type Settings = SettingsOf<typeof SETTINGS>;
 
 export const search = defineSink({
   name: 'search',
-  doc: 'makes each record a document of Elasticsearch or OpenSearch',
+  doc: 'writes each record as a document of Elasticsearch or OpenSearch',
   otherNames: [
     'io.confluent.connect.elasticsearch.ElasticsearchSinkConnector',
     'io.aiven.connect.elasticsearch.ElasticsearchSinkConnector',
     'io.aiven.kafka.connect.opensearch.OpensearchSinkConnector',
+    'io.aiven.kafka.connect.opensearch.OpenSearchSinkConnector',
   ],
   settings: SETTINGS,
+  defaults(given) {
+    const className = String(given['connector.class']);
+    if (className === 'search') return {};
+    const isAiven = /aiven|opensearch/i.test(className);
+    return { 'behavior.on.null.keys': 'fail', ...(isAiven ? { 'behavior.on.null.values': 'ignore' } : {}) };
+  },
   withoutEffect: {
-    'type.name': 'there are no types since version 7',
-    'schema.ignore': 'fields are mapped by the search engine, or by a template there',
-    'topic.schema.ignore': 'fields are mapped by the search engine, or by a template there',
-    'compact.map.entries': 'documents have the fields of the record',
-    'drop.invalid.message': 'errors.tolerance says what such records do',
+    'type.name': 'Elasticsearch 7 removed mapping types',
     'max.external.resource.mappings': 'there is no limit',
-    'elastic.security.protocol': 'the URL says it',
-    'max.retries': 'errors.retry.timeout says how long is tried',
-    'retry.backoff.ms': 'pauses grow up to errors.retry.delay.max.ms',
-    'linger.ms': 'what is there is sent at once, and more with the next request',
-    'flush.timeout.ms': 'offsets are committed behind the answers',
-    'flush.synchronously': 'offsets are committed behind the answers',
+    'linger.ms': 'available records are sent immediately',
+    'flush.timeout.ms': 'offsets are committed only for acknowledged documents',
+    'flush.synchronously': 'offsets are committed only for acknowledged documents',
     'max.buffered.records': 'buffer.memory is the limit, in bytes',
-    'connection.timeout.ms': 'read.timeout.ms is for all of a request',
-    'max.connection.idle.time.ms': 'a connection that was closed is made anew',
+    'connection.timeout.ms': 'read.timeout.ms also limits connecting',
+    'max.connection.idle.time.ms': 'idle connections are closed after a few seconds',
+  },
+  unsupported: {
+    'elastic.https.': TLS_UNSUPPORTED,
+    'proxy.': PROXY_UNSUPPORTED,
+    'kerberos.': 'use "connection.username" and "connection.password"',
+    'aws.': 'requests are not signed with AWS SigV4. Use "connection.username" and "connection.password"',
+    'existing.resource.type': 'use "external.resource.usage"',
+    'topic.to.existing.resource.mapping': 'use "topic.to.external.resource.mapping"',
+    'data.stream.existing.index.template.name': 'a template whose pattern matches the data stream is used',
   },
   check(settings) {
     const problems: string[] = [];
-    if ((settings['data.stream.type'] === 'none') !== (settings['data.stream.dataset'] === undefined))
-      problems.push('"data.stream.type" and "data.stream.dataset" belong together: give both or none.');
-    if (settings['topic.to.external.resource.mapping']?.some((each) => !/^[^:]+:[^:]+$/.test(each)) === true)
-      problems.push('"topic.to.external.resource.mapping" has to be of pairs such as clicks:shop-clicks.');
+    if (usesStreamType(settings) !== (settings['data.stream.dataset'] !== undefined))
+      problems.push('"data.stream.type" and "data.stream.dataset" must be set together.');
+    for (const name of ['topic.to.external.resource.mapping', 'topic.index.map'] as const)
+      if (settings[name]?.some((each) => !/^[^:]+:[^:]+$/.test(each)) === true)
+        problems.push(`"${name}" must be a list of pairs such as clicks:shop-clicks.`);
+    if (
+      settings['elastic.security.protocol'] === 'SSL' &&
+      settings['connection.url'].some((url) => !/^https:/i.test(url))
+    )
+      problems.push('"elastic.security.protocol" is SSL, so "connection.url" must use https.');
+    const { method, streams, versionHeader, ids } = bulkOptions(settings);
+    if (method === 'upsert' && (streams || versionHeader !== undefined || ids('') === 'generated'))
+      problems.push('"write.method" cannot be upsert with data streams, a version header or generated ids.');
+    if (streams && settings['behavior.on.null.values'] === 'delete')
+      problems.push('"behavior.on.null.values" cannot be delete, because data streams are append-only.');
     return problems;
   },
   batchSize: (settings) => settings['batch.size'],
+  retryPolicy,
   async open({ name, settings, tell }) {
-    const template = await templateOf(settings['template.file']);
+    const template = await readTemplate(settings['template.file']);
     const target = {
       called: 'The search engine',
       setting: 'connection.url',
@@ -140,71 +182,100 @@ export const search = defineSink({
       headers: basicLogin(settings['connection.username'], settings['connection.password']),
     };
     const engine = new SearchEngine(target, settings['connection.url'], settings['connection.compression']);
-    await firstLook(() => engine.lookAt(), tell);
-    const options = bulkOptions(settings);
-    const streams = settings['data.stream.type'] !== 'none';
-    const places = new SearchPlaces({ name, engine, template, streams });
-    const passOver: Refuse = ({ topic, partition, offset }, why) =>
-      tell(`passed over the record of ${topic}-${partition} at offset ${offset}: ${messageOf(why)}`);
-    return {
-      async write(records, { refuse, signal }) {
-        const refused = settings['behavior.on.malformed.documents'] === 'fail' ? refuse : passOver;
-        const items = bulkItems(records, options, refused);
-        await places.prepare(items.map(({ record }) => indexOf(record, options)));
-        for (const part of inParts(items, settings['bulk.size.bytes'])) {
-          const body = part.map(({ lines }) => lines).join('');
-          const answer = await engine.asked<BulkAnswer>({ method: 'POST', path: '/_bulk', body, signal });
-          readAnswer(answer, part, refused);
-        }
-      },
-    };
+    await firstLook(() => engine.ping(), tell);
+    const bulk = bulkOptions(settings);
+    const mustExist = !['disabled', 'index'].includes(settings['external.resource.usage']);
+    const creates = mustExist ? 'nothing' : bulk.streams ? 'stream' : 'index';
+    const schemaless = new Set(settings['topic.schema.ignore']);
+    return new SearchWriter({
+      engine,
+      catalog: new IndexCatalog({ connector: name, engine, template, creates }),
+      bulk,
+      documents: (topic) => ({
+        usesSchema: !settings['schema.ignore'] && !schemaless.has(topic),
+        compactMaps: settings['compact.map.entries'],
+        merged: bulk.method === 'upsert',
+      }),
+      maxRequestBytes:
+        settings['bulk.size.bytes'] < 0 ? Number.MAX_SAFE_INTEGER : settings['bulk.size.bytes'],
+      overwrites: conflictBehavior(settings) === 'overwrite',
+      reject: rejectionPolicy(settings, (message) => tell(message, 'warn')),
+    });
   },
 });
 
-function bulkOptions(settings: SettingsOf<typeof SETTINGS>): BulkOptions {
-  const {
-    'data.stream.type': type,
-    'data.stream.dataset': dataset,
-    'data.stream.namespace': namespace,
-  } = settings;
+function usesStreamType(settings: Settings): boolean {
+  return settings['data.stream.type'].toLowerCase() !== 'none';
+}
+
+function conflictBehavior(settings: Settings): string {
+  const byDefault = settings['external.version.header'] === undefined ? 'overwrite' : 'ignore';
+  return settings['behavior.on.version.conflict'] ?? byDefault;
+}
+
+function bulkOptions(settings: Settings): BulkOptions {
+  const { 'data.stream.prefix': prefix, 'data.stream.enabled': streamPerTopic } = settings;
+  let { index } = settings;
+  if (usesStreamType(settings))
+    index = `${settings['data.stream.type']}-${settings['data.stream.dataset']}-${settings['data.stream.namespace']}`;
+  else if (streamPerTopic && prefix !== undefined) index = `${prefix}-{topic}`;
+  const pairs = [
+    ...(settings['topic.index.map'] ?? []),
+    ...(settings['topic.to.external.resource.mapping'] ?? []),
+  ];
   const keyless = new Set(settings['topic.key.ignore']);
+  const strategies = { 'topic.partition.offset': 'offset', 'record.key': 'key', none: 'generated' } as const;
   return {
-    index: type === 'none' ? settings.index : `${type}-${dataset}-${namespace}`,
-    indexes: new Map(
-      settings['topic.to.external.resource.mapping']?.map((each) => each.split(':') as [string, string]),
-    ),
-    streams: type !== 'none' || settings['external.resource.usage'].endsWith('datastream'),
+    index,
+    indexes: new Map(pairs.map((each) => each.split(':') as [string, string])),
+    streams:
+      usesStreamType(settings) ||
+      streamPerTopic ||
+      settings['external.resource.usage'].endsWith('datastream'),
     timeFields: settings['data.stream.timestamp.field'] ?? [],
-    idsFromKeys: (topic) => !settings['key.ignore'] && !keyless.has(topic),
-    freeIds: settings['use.autogenerated.ids'],
+    ids(topic) {
+      if (settings['use.autogenerated.ids']) return 'generated';
+      return settings['key.ignore'] || keyless.has(topic)
+        ? strategies[settings['key.ignore.id.strategy']]
+        : 'key';
+    },
+    nullKeys: settings['behavior.on.null.keys'],
     versionHeader: settings['external.version.header'],
     nulls: settings['behavior.on.null.values'],
-    method: settings['write.method'],
+    method: settings['index.write.method'] ?? settings['write.method'],
   };
 }
 
-async function templateOf(file: string | undefined): Promise<string | undefined> {
+function rejectionPolicy(settings: Settings, warn: (message: string) => void): SearchWriterOptions['reject'] {
+  const behaviors: Readonly<Record<Rejection, string>> = {
+    null: 'fail',
+    invalid: settings['drop.invalid.message'] ? 'warn' : 'fail',
+    malformed: settings['behavior.on.malformed.documents'],
+    conflict: conflictBehavior(settings),
+  };
+  const hasDeadLetters =
+    (settings as Partial<SinkSettings>)['errors.deadletterqueue.topic.name'] !== undefined;
+  return (kind, record, error, refuse) => {
+    const behavior = behaviors[kind];
+    // Confluent's sink also sends skipped records to the dead-letter queue.
+    if (behavior === 'fail' || behavior === 'report' || (hasDeadLetters && kind !== 'conflict'))
+      refuse(record, error);
+    else if (behavior === 'warn')
+      warn(
+        `Skipped the record of ${record.topic}-${record.partition} at offset ${record.offset}: ${error.message}`,
+      );
+  };
+}
+
+async function readTemplate(file: string | undefined): Promise<string | undefined> {
   if (file === undefined) return undefined;
   try {
     const template = await readFile(file, 'utf8');
     JSON.parse(template);
     return template;
   } catch (error) {
-    throw new ConnectorFailure(`"template.file" is ${file}, which is no file with JSON: ${messageOf(error)}`);
+    // The message of a syntax error quotes the file, which could be one that the user may not read.
+    const reason = error instanceof SyntaxError ? 'it is not valid JSON' : messageOf(error);
+    throw new ConnectorFailure(`Cannot read "template.file" ${file}: ${reason}.`);
   }
-}
-
-function inParts(items: readonly BulkItem[], most: number): readonly (readonly BulkItem[])[] {
-  const parts: BulkItem[][] = [];
-  let bytes = Infinity;
-  for (const item of items) {
-    const own = Buffer.byteLength(item.lines);
-    if (bytes + own > most) {
-      parts.push([]);
-      bytes = 0;
-    }
-    parts.at(-1)!.push(item);
-    bytes += own;
-  }
-  return parts;
 }

@@ -15,8 +15,13 @@ export function signingKey(secret: string): Buffer | undefined {
 }
 
 /** `now`: ms since 1970. */
-export function signatureHeaders(key: Buffer, id: string, body: string, now: number): Record<string, string> {
+export function signatureHeaders(
+  key: Buffer,
+  id: string,
+  body: string | Uint8Array,
+  now: number,
+): Record<string, string> {
   const seconds = Math.floor(now / 1000);
-  const signature = createHmac('sha256', key).update(`${id}.${seconds}.${body}`).digest('base64');
+  const signature = createHmac('sha256', key).update(`${id}.${seconds}.`).update(body).digest('base64');
   return { 'webhook-timestamp': String(seconds), 'webhook-signature': `v1,${signature}` };
 }

@@ -4,24 +4,29 @@ import { createServer, type IncomingHttpHeaders } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { ConnectorFailure } from '../../connector.ts';
-import { bring, openSink, sinkRecord } from '../../testing/open-sink.ts';
+import { ConnectorFailure, RetriableError, type SinkRecord } from '../../connector.ts';
+import { parseJson } from '../../data/json.ts';
+import { startCuttingProxy } from '../../testing/cutting-proxy.ts';
+import { bring, openSink, type OpenSink, sinkRecord } from '../../testing/open-sink.ts';
 import { signatureHeaders, signingKey } from './signature.ts';
 
 interface Received {
+  readonly line: string;
   readonly body: string;
   readonly headers: IncomingHttpHeaders;
 }
 
 async function receiver(
   t: TestContext,
-  answer: (body: string) => number,
+  respond: (body: string, headers: IncomingHttpHeaders) => number,
 ): Promise<{ url: string; received: Received[] }> {
   const received: Received[] = [];
   const server = createServer((request, response) => {
     void text(request).then((body) => {
-      if (request.method === 'POST') received.push({ body, headers: request.headers });
-      response.writeHead(answer(body), { location: '/elsewhere' }).end();
+      if (request.method !== 'HEAD')
+        received.push({ line: `${request.method} ${request.url}`, body, headers: request.headers });
+      const status = request.method === 'HEAD' ? 200 : respond(body, request.headers);
+      response.writeHead(status, { location: '/elsewhere' }).end(`{"access_token":"t${received.length}"}`);
     });
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -75,18 +80,18 @@ void test('posts records one by one, or in batches of the wanted form', async (t
   assert.match(String(received[0]!.headers['webhook-signature']), /^v1,.{44}$/);
 });
 
-void test('tells answers apart: a record is refused alone, wrong settings end it, all else is tried again', async (t) => {
+void test('classifies responses as the fault of a record, the config or the receiver', async (t) => {
   const { url } = await receiver(t, (body) => (body.includes('3') ? 422 : 200));
   assert.match(
     (await post(url, { 'batching.enabled': true })).join(),
-    /^3: The receiver at http.* answers 422/,
+    /^3: The receiver at http.* responded with 422/,
   );
   for (const [status, why] of [
-    [401, /refuses to let us in \(401\).*"http.headers.authorization"/],
+    [401, /401.*Check the credentials/],
     [404, /Check "http.url"/],
     [302, /Check "http.url"/],
-    [503, /answers 503/],
-    [429, /answers 429/],
+    [503, /responded with 503/],
+    [429, /responded with 429/],
   ] as const) {
     const { url: place } = await receiver(t, () => status);
     const final = status < 429;
@@ -95,4 +100,146 @@ void test('tells answers apart: a record is refused alone, wrong settings end it
       (error: Error) => why.test(error.message) && error instanceof ConnectorFailure === final,
     );
   }
+});
+
+/** Runs Confluent's class name, and retries as the runtime does. */
+async function deliver(
+  url: string,
+  settings: Readonly<Record<string, unknown>>,
+  records: readonly SinkRecord[],
+  beforeFlush = (): void => {},
+): Promise<OpenSink & { rejected: readonly number[] }> {
+  const sink = await openSink({
+    'connector.class': 'io.confluent.connect.http.HttpSinkConnector',
+    'http.api.url': url,
+    ...settings,
+  });
+  const writer = await sink.openPartition({ topic: 'clicks', partition: 0 }, new AbortController().signal);
+  const rejected: number[] = [];
+  await writer.take(
+    records,
+    records.length,
+    ({ offset }) => void rejected.push(offset),
+    () => Promise.resolve(),
+  );
+  beforeFlush();
+  for (let attempt = 0; ; attempt++) {
+    try {
+      await writer.settle(true);
+      return { ...sink, rejected };
+    } catch (error) {
+      if (!(error instanceof RetriableError) || attempt > 100) throw error;
+    }
+  }
+}
+
+const numbered = (...values: readonly unknown[]): readonly SinkRecord[] =>
+  values.map((value, at) => sinkRecord(at, `k${at}`, value));
+
+void test("follows the defaults and body formats of Confluent's HTTP sink", async (t) => {
+  const { url, received } = await receiver(t, () => 200);
+  const records = numbered('a', null, parseJson('{"id":9007199254740993,"price":10.0}'));
+  const exact = '{"id":9007199254740993,"price":10.0}';
+  const cases: readonly (readonly [Record<string, unknown>, readonly string[]])[] = [
+    [{}, ['a', exact]],
+    [{ 'batch.max.size': 5, 'batch.prefix': '<', 'batch.suffix': '>' }, [`<a,${exact}>`]],
+    [{ 'batch.max.size': 5, 'batch.key.pattern': '${key}' }, ['a', exact]],
+    [{ 'request.body.format': 'json' }, ['["a"]', `[${exact}]`]],
+    [{ 'request.body.format': 'json', 'batch.json.as.array': false }, ['"a"', exact]],
+    [{ 'regex.patterns': '\\d+~^(a)', 'regex.replacements': 'N~$1$1' }, ['aa', '{"id":N,"price":N.N}']],
+  ];
+  for (const [settings, bodies] of cases) {
+    await deliver(url, settings, records);
+    assert.deepEqual(
+      received.splice(0).map(({ body }) => body),
+      bodies,
+    );
+  }
+});
+
+void test('builds the URL from the record, and keeps record data inside its path segment', async (t) => {
+  const { url, received } = await receiver(t, () => 200);
+  const settings = {
+    'request.method': 'put',
+    'behavior.on.null.values': 'delete',
+    headers: 'Content-Type: text/plain|X-Url:http://a',
+    'auth.type': 'BASIC',
+    'connection.user': 'a',
+    'connection.password': 'b',
+  };
+  const records = [
+    sinkRecord(0, '../a?b', 'x'),
+    sinkRecord(1, '..', 'x'),
+    sinkRecord(2, null, 'x'),
+    sinkRecord(3, 7, null),
+  ];
+  assert.deepEqual((await deliver(`${url}/\${topic}/\${key}/`, settings, records)).rejected, [1, 2]);
+  assert.deepEqual(
+    received.map(({ line }) => line),
+    ['PUT /clicks/..%2Fa%3Fb/', 'DELETE /clicks/7/'],
+  );
+  const { headers } = received[0]!;
+  assert.deepEqual(
+    [headers['content-type'], headers['x-url'], headers.authorization],
+    ['text/plain', 'http://a', 'Basic YTpi'],
+  );
+  await assert.rejects(deliver('http://${key}.example/', {}, records), /placeholders in the host/);
+});
+
+void test('applies max.retries, retry.on.status.codes and behavior.on.error to each request', async (t) => {
+  const { url, received } = await receiver(t, Number);
+  const records = numbered('200', '400', '503', '201');
+  const settings = { 'max.retries': 1, 'retry.on.status.codes': '400-' };
+  await assert.rejects(deliver(url, settings, records), /503.* failed 2 times/);
+  received.length = 0;
+  const reporter = { 'reporter.result.topic.name': '${connector}-ok', 'reporter.error.topic.name': 'errors' };
+  const { rejected, told, produced } = await deliver(
+    url,
+    { ...settings, ...reporter, 'behavior.on.error': 'log' },
+    records,
+  );
+  assert.deepEqual(
+    received.map(({ body }) => body),
+    ['200', '400', '400', '503', '503', '201'],
+  );
+  assert.deepEqual([rejected, told.length], [[], 2]);
+  assert.deepEqual(
+    produced.map(({ topic }) => topic),
+    ['sink-ok', 'errors', 'errors', 'sink-ok'],
+  );
+});
+
+void test('requests a new OAuth token when the receiver rejects the current one', async (t) => {
+  const tokens = await receiver(t, () => 200);
+  const { url, received } = await receiver(t, (_, { authorization }) =>
+    authorization === 'Bearer t2' ? 200 : 401,
+  );
+  const oauth = { 'oauth2.token.url': tokens.url, 'oauth2.client.id': 'a', 'oauth2.client.secret': 'b' };
+  await deliver(url, { 'auth.type': 'OAUTH2', ...oauth }, numbered('x', 'y'));
+  assert.deepEqual(
+    received.map(({ headers }) => headers.authorization),
+    ['Bearer t1', 'Bearer t2', 'Bearer t2'],
+  );
+  assert.deepEqual(
+    [tokens.received[0]!.body, tokens.received[0]!.headers.authorization],
+    ['grant_type=client_credentials', 'Basic YTpi'],
+  );
+});
+
+void test('delivers every record in order when the connection breaks at any step', async (t) => {
+  const { url, received } = await receiver(t, (body) => (body.includes('bad') ? 422 : 200));
+  const proxy = await startCuttingProxy(Number(new URL(url).port));
+  t.after(() => proxy.close());
+  const steps = await proxy.atEveryStep(async (arm) => {
+    const records = numbered('a', 'bad', 'b', 'c');
+    const { rejected } = await deliver(
+      `http://127.0.0.1:${proxy.port}`,
+      { 'batch.max.size': 2 },
+      records,
+      arm,
+    );
+    const accepted = received.splice(0).flatMap(({ body }) => (body.includes('bad') ? [] : body.split(',')));
+    assert.deepEqual([[...new Set(accepted)], rejected], [['a', 'b', 'c'], [1]]);
+  });
+  assert.equal(steps, 4);
 });

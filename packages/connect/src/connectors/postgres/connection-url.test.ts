@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { parseConnectionUrl } from './connection-url.ts';
+
+void test('parses the URL forms of the JDBC driver', () => {
+  const url = parseConnectionUrl(
+    'jdbc:postgresql://a,[::1]:6000/my%20shop?currentSchema=x,y&prepareThreshold=0',
+  );
+  assert.deepEqual(
+    [url.servers, url.database, url.searchPath, url.ignored],
+    [
+      [
+        { host: 'a', port: 5432 },
+        { host: '::1', port: 6000 },
+      ],
+      'my shop',
+      'x,y',
+      ['prepareThreshold'],
+    ],
+  );
+  assert.deepEqual(parseConnectionUrl('jdbc:postgresql:shop').servers, [{ host: 'localhost', port: 5432 }]);
+});
+
+void test('derives the TLS mode as the JDBC driver does', () => {
+  const modes = {
+    '': 'prefer',
+    'ssl=false': 'prefer',
+    ssl: 'verify-full',
+    'ssl=true&sslmode=require': 'require',
+    'ssl=true&sslfactory=org.postgresql.ssl.NonValidatingFactory': 'require',
+  };
+  for (const [query, mode] of Object.entries(modes))
+    assert.equal(parseConnectionUrl(`jdbc:postgresql://a/b?${query}`).ssl.mode, mode);
+});
+
+void test('rejects what it cannot apply, without quoting secrets', () => {
+  const errors = {
+    'jdbc:mysql://a/b?password=hidden': /driver "mysql"/,
+    'postgres://user:hidden@a/b': /user and password/,
+    'postgres://a/b?socketFactory=hidden': /"socketFactory" is not supported/,
+    'postgres://a/b?sslmode=hidden': /sslmode must be/,
+    'postgres://a/b?targetServerType=secondary': /targetServerType/,
+    'postgres://a:99999/b': /host:port/,
+  };
+  for (const [url, message] of Object.entries(errors))
+    assert.throws(
+      () => parseConnectionUrl(url),
+      (error: Error) => message.test(error.message) && !error.message.includes('hidden'),
+    );
+});

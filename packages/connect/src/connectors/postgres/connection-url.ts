@@ -1,0 +1,182 @@
+// Parses `connection.url` with the syntax, defaults and parameters of the PostgreSQL JDBC driver (pgjdbc).
+//
+//     jdbc:postgresql://primary:5432,standby:5432/shop?currentSchema=sales&sslmode=verify-full
+//
+// Invariants: a parameter is applied, is known not to affect what is stored or how the connection is secured,
+// or is rejected. No error message contains a parameter's value, except for parameters with fixed choices.
+
+const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'] as const;
+
+export type SslMode = (typeof SSL_MODES)[number];
+
+export interface ConnectionUrl {
+  /** Tried in order. The sink writes to the first server that accepts writes. */
+  readonly servers: readonly { readonly host: string; readonly port: number }[];
+  /** Undefined selects the database that is named after the user. */
+  readonly database: string | undefined;
+  readonly user: string | undefined;
+  readonly password: string | undefined;
+  /** The `search_path`, from `currentSchema`. */
+  readonly searchPath: string | undefined;
+  /** Command-line options for the server process, such as `-c statement_timeout=5s`. */
+  readonly options: string | undefined;
+  readonly applicationName: string;
+  readonly connectTimeoutMs: number;
+  /** Time limit of one statement. Zero disables it. */
+  readonly socketTimeoutMs: number;
+  readonly keepAlive: boolean;
+  readonly ssl: {
+    readonly mode: SslMode;
+    readonly rootCertFile: string | undefined;
+    readonly certFile: string | undefined;
+    readonly keyFile: string | undefined;
+    readonly keyPassword: string | undefined;
+  };
+  /** Parameters that only tune the Java driver. */
+  readonly ignored: readonly string[];
+}
+
+/** Parameters that tune the Java driver's statement cache, buffers or logging. Lower case. */
+const DRIVER_TUNING = new Set([
+  'assumeminserverversion',
+  'autosave',
+  'binarytransfer',
+  'defaultrowfetchsize',
+  'loggerfile',
+  'loggerlevel',
+  'loglevel',
+  'logservererrordetail',
+  'logunclosedconnections',
+  'preferquerymode',
+  'preparedstatementcachequeries',
+  'preparedstatementcachesizemib',
+  'preparethreshold',
+  'receivebuffersize',
+  'rewritebatchedinserts',
+  'sendbuffersize',
+  'tcpnodelay',
+  // The sink always sends strings as the column's type, which is what `unspecified` requests.
+  'stringtype',
+  // These belong to MySQL's driver. pgjdbc ignores them, and they are often left over in copied URLs.
+  'autoreconnect',
+  'characterencoding',
+  'servertimezone',
+  'useunicode',
+]);
+
+const NON_VALIDATING_FACTORY = 'org.postgresql.ssl.NonValidatingFactory';
+const SYNTAX = /^(?:jdbc:)?postgres(?:ql)?:(?:\/\/([^/?]*)(?:\/([^?]*))?|([^/?][^?]*))(?:\?(.*))?$/;
+
+/** @throws RangeError with a sentence that says what is wrong */
+export function parseConnectionUrl(url: string): ConnectionUrl {
+  const [matched, authority = '', path, barePath, query = ''] = SYNTAX.exec(url.trim()) ?? [];
+  if (matched === undefined) {
+    const driver = /^jdbc:(\w+):/.exec(url)?.[1];
+    throw new RangeError(
+      driver === undefined || driver === 'postgresql'
+        ? 'The URL must have the form jdbc:postgresql://host:5432/database.'
+        : `The URL is for the JDBC driver "${driver}". This sink writes to PostgreSQL only.`,
+    );
+  }
+  if (authority.includes('@'))
+    throw new RangeError('Move the user and password before "@" to their own configs.');
+  const parameters = new Parameters(query);
+  const target = parameters.take('targetServerType') ?? 'any';
+  if (!['any', 'primary', 'master', 'preferPrimary'].includes(target))
+    throw new RangeError('The parameter targetServerType must be primary or any, because the sink writes.');
+  const parsed = {
+    servers: authority.split(',').map(parseServer),
+    database: decodeName(path ?? barePath ?? '') || undefined,
+    user: parameters.take('user'),
+    password: parameters.take('password'),
+    searchPath: parameters.take('currentSchema'),
+    options: parameters.take('options'),
+    applicationName:
+      parameters.take('ApplicationName') ?? parameters.take('application_name') ?? 'moldau connect',
+    connectTimeoutMs: Math.max(
+      parameters.takeSeconds('connectTimeout') ?? parameters.takeSeconds('connect_timeout') ?? 10_000,
+      parameters.takeSeconds('loginTimeout') ?? 0,
+    ),
+    socketTimeoutMs: parameters.takeSeconds('socketTimeout') ?? 120_000,
+    keepAlive: parameters.takeBoolean('tcpKeepAlive') ?? true,
+    ssl: parseSsl(parameters),
+  };
+  const unknown = parameters.remaining.find((name) => !DRIVER_TUNING.has(name.toLowerCase()));
+  if (unknown !== undefined)
+    throw new RangeError(`The parameter ${JSON.stringify(unknown)} is not supported. Remove it.`);
+  return { ...parsed, ignored: parameters.remaining };
+}
+
+function parseSsl(parameters: Parameters): ConnectionUrl['ssl'] {
+  const enabled = parameters.takeBoolean('ssl') ?? false;
+  const given = parameters.take('sslmode')?.toLowerCase() ?? (enabled ? 'verify-full' : 'prefer');
+  const mode = SSL_MODES.find((each) => each === given);
+  if (mode === undefined)
+    throw new RangeError(`The parameter sslmode must be one of ${SSL_MODES.join(', ')}.`);
+  const factory = parameters.take('sslfactory');
+  if (
+    factory !== undefined &&
+    factory !== NON_VALIDATING_FACTORY &&
+    !factory.endsWith('.DefaultJavaSSLFactory')
+  )
+    throw new RangeError('The parameter sslfactory names a Java class. Use sslmode and sslrootcert instead.');
+  return {
+    mode: factory === NON_VALIDATING_FACTORY && mode.startsWith('verify') ? 'require' : mode,
+    rootCertFile: parameters.take('sslrootcert'),
+    certFile: parameters.take('sslcert'),
+    keyFile: parameters.take('sslkey'),
+    keyPassword: parameters.take('sslpassword'),
+  };
+}
+
+function parseServer(address: string): ConnectionUrl['servers'][number] {
+  const [matched, ipv6, name, port = '5432'] =
+    /^(?:\[([\da-f:.]+)\]|([\w.-]*))(?::(\d+))?$/i.exec(address) ?? [];
+  if (matched === undefined || Number(port) < 1 || Number(port) > 65_535)
+    throw new RangeError('Each server must have the form host or host:port.');
+  return { host: ipv6 ?? (name || 'localhost'), port: Number(port) };
+}
+
+function decodeName(name: string): string {
+  try {
+    return decodeURIComponent(name);
+  } catch {
+    throw new RangeError('The database name has invalid percent-encoding.');
+  }
+}
+
+/** The query parameters that have not been consumed yet. */
+class Parameters {
+  readonly #values: Map<string, string>;
+
+  constructor(query: string) {
+    this.#values = new Map(new URLSearchParams(query));
+  }
+
+  get remaining(): readonly string[] {
+    return [...this.#values.keys()];
+  }
+
+  take(name: string): string | undefined {
+    const value = this.#values.get(name);
+    this.#values.delete(name);
+    return value;
+  }
+
+  /** A parameter without a value, as in `?ssl`, is true. */
+  takeBoolean(name: string): boolean | undefined {
+    const value = this.take(name)?.toLowerCase();
+    if (value === undefined) return undefined;
+    if (!['', 'true', 'false'].includes(value))
+      throw new RangeError(`The parameter ${name} must be true or false.`);
+    return value !== 'false';
+  }
+
+  /** Returns milliseconds. */
+  takeSeconds(name: string): number | undefined {
+    const value = this.take(name);
+    if (value === undefined) return undefined;
+    if (!/^\d{1,6}$/.test(value)) throw new RangeError(`The parameter ${name} must be a number of seconds.`);
+    return Number(value) * 1000;
+  }
+}

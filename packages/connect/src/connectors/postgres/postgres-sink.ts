@@ -1,0 +1,72 @@
+// What the two PostgreSQL sink definitions share: their common configs, and opening the sink.
+
+import type { GatheringTarget } from '../../connector.ts';
+import { optional, readablePath, secret, type Setting, text } from '../../settings/setting.ts';
+import { firstLook } from '../../sink/first-look.ts';
+import { messageOf } from '../../sink/patience.ts';
+import { parseTimeZone, type TimeZone } from './column-times.ts';
+import { parseConnectionUrl } from './connection-url.ts';
+import type { PostgresDatabase } from './postgres-database.ts';
+import { PostgresWriter, type WriterOptions } from './postgres-writer.ts';
+
+export const COMMON_SETTINGS = {
+  'connection.url': readablePath(
+    text('the database, as in jdbc:postgresql://host:5432/shop?currentSchema=sales'),
+    tlsFiles,
+  ),
+  'connection.password': optional(secret(text('the password'))),
+  'offsets.table': text('the table that stores the offsets of written records', {
+    default: 'moldau_offsets',
+  }),
+};
+
+/** A config that names a time zone. */
+export function timeZoneSetting(doc: string): Setting<TimeZone | undefined> {
+  return {
+    ...optional(text(doc)),
+    default: undefined,
+    kind: 'a time zone such as Asia/Seoul or GMT+9',
+    parse: parseTimeZone,
+  };
+}
+
+export function urlProblems(url: string): readonly string[] {
+  try {
+    parseConnectionUrl(url);
+    return [];
+  } catch (error) {
+    return [`"connection.url" is invalid. ${messageOf(error)}`];
+  }
+}
+
+/** Returns the local files that the URL names. */
+function tlsFiles(url: string): readonly string[] {
+  if (urlProblems(url).length > 0) return [];
+  const { rootCertFile, certFile, keyFile } = parseConnectionUrl(url).ssl;
+  return [rootCertFile, certFile, keyFile].filter((file) => file !== undefined);
+}
+
+/** @param url a URL without problems */
+export function urlWarnings(url: string): readonly string[] {
+  return parseConnectionUrl(url).ignored.map(
+    (name) => `The parameter ${name} of "connection.url" has no effect: it only tunes a Java driver.`,
+  );
+}
+
+/** Takes ownership of the database. */
+export async function openPostgresSink(
+  options: WriterOptions & { readonly database: PostgresDatabase },
+  log: (message: string) => void,
+): Promise<GatheringTarget> {
+  const { database } = options;
+  try {
+    await firstLook(() => database.ping(), log);
+  } catch (error) {
+    await database.close();
+    throw error;
+  }
+  return {
+    openPartition: (partition) => new PostgresWriter(options, partition).open(),
+    close: () => database.close(),
+  };
+}

@@ -1,0 +1,86 @@
+// Reads a table's columns from PostgreSQL's catalog, with domains resolved to their base types.
+
+import { RecordError } from '../../connector.ts';
+import type { Query } from './postgres-database.ts';
+
+/** The type of a column, or of the elements of an array column. */
+export interface ColumnType {
+  /** `pg_type.typname` of a built-in type, such as `int8`. Other types are `user-defined`. */
+  readonly name: string;
+  /** The type modifier: precision, scale or length in PostgreSQL's encoding. -1 if there is none. */
+  readonly modifier: number;
+  /** Whether the column is an array of this type. */
+  readonly array: boolean;
+}
+
+export interface Column extends ColumnType {
+  /** The type as SQL for a cast. It has no modifier, because a cast to `varchar(n)` truncates silently. */
+  readonly cast: string;
+  /** The type as the user declared it, for error messages. */
+  readonly declared: string;
+  /** A generated column or a GENERATED ALWAYS identity column, which accepts no value. */
+  readonly generated: boolean;
+}
+
+export interface TableDefinition {
+  readonly columns: ReadonlyMap<string, Column>;
+  /** Column numbers in use. Dropped columns count towards PostgreSQL's limit. */
+  readonly usedSlots: number;
+}
+
+/** PostgreSQL silently truncates longer identifiers (NAMEDATALEN - 1). */
+const MAX_IDENTIFIER_BYTES = 63;
+
+// The recursion steps from a domain to its base type, and once from an array to its element type.
+const COLUMNS = `
+with recursive resolved as (
+  select attnum, atttypid as type, atttypmod as modifier, false as is_array, 0 as depth
+  from pg_attribute where attrelid = to_regclass($1) and attnum > 0 and not attisdropped
+  union all
+  select r.attnum, case t.typtype when 'd' then t.typbasetype else t.typelem end,
+    greatest(r.modifier, t.typtypmod), r.is_array or t.typtype <> 'd', r.depth + 1
+  from resolved r join pg_type t on t.oid = r.type
+  where t.typtype = 'd' or (t.typcategory = 'A' and not r.is_array)
+), base as (select distinct on (attnum) * from resolved order by attnum, depth desc)
+select c.relnatts as slots, a.attname as column, b.modifier, b.is_array as array,
+  case when t.typnamespace = 'pg_catalog'::regnamespace then t.typname else 'user-defined' end as name,
+  case when b.is_array then format_type(a.atttypid, -1) else format_type(b.type, -1) end as cast,
+  format_type(a.atttypid, a.atttypmod) as declared,
+  a.attgenerated <> '' or a.attidentity = 'a' as generated
+from pg_class c
+  left join base b on true
+  left join pg_attribute a on a.attrelid = c.oid and a.attnum = b.attnum
+  left join pg_type t on t.oid = b.type
+where c.oid = to_regclass($1) order by b.attnum`;
+
+/** Returns undefined if the table does not exist. */
+export async function readTable(query: Query, table: string): Promise<TableDefinition | undefined> {
+  const { rows } = await query<Column & { slots: number; column: string | null }>(COLUMNS, [
+    quoteTable(table),
+  ]);
+  if (rows.length === 0) return undefined;
+  const columns = new Map<string, Column>();
+  for (const { slots: _, column, ...definition } of rows)
+    if (column !== null) columns.set(column, definition);
+  return { columns, usedSlots: rows[0]!.slots };
+}
+
+/** Dots separate the database, schema and table, as in the JDBC sinks. */
+export function quoteTable(table: string): string {
+  return table.split('.').map(quoteIdentifier).join('.');
+}
+
+export function quoteIdentifier(name: string): string {
+  return `"${name.replaceAll('"', '""')}"`;
+}
+
+/** @throws RecordError if PostgreSQL would reject or alter the identifier */
+export function checkIdentifier(kind: 'column' | 'table', name: string): void {
+  let problem: string | undefined;
+  if (name === '') problem = 'is empty';
+  else if (name.includes('\0') || !name.isWellFormed()) problem = 'contains NUL or an unpaired surrogate';
+  else if (name.length > MAX_IDENTIFIER_BYTES / 3 && Buffer.byteLength(name) > MAX_IDENTIFIER_BYTES)
+    problem = `is longer than PostgreSQL's limit of ${MAX_IDENTIFIER_BYTES} bytes`;
+  if (problem !== undefined)
+    throw new RecordError(`The ${kind} name ${JSON.stringify(name.slice(0, 100))} ${problem}. Rename it.`);
+}

@@ -1,0 +1,19 @@
+// The retry configs that the JDBC, Elasticsearch and HTTP sinks share.
+//
+// Those sinks fail after a few attempts by default. Ours wait for the destination unless a limit is configured.
+
+import type { RetryPolicy } from '../connector.ts';
+import { optional, type SettingsOf, whole } from '../settings/setting.ts';
+
+export const RETRY_SETTINGS = {
+  'max.retries': optional(
+    whole('retries after a failure of the destination, before the task fails; unlimited by default'),
+  ),
+  'retry.backoff.ms': optional(
+    whole('delay before the first retry, which doubles up to errors.retry.delay.max.ms; 100 by default'),
+  ),
+};
+
+export function retryPolicy(settings: SettingsOf<typeof RETRY_SETTINGS>): RetryPolicy {
+  return { maxRetries: settings['max.retries'], initialBackoffMs: settings['retry.backoff.ms'] };
+}

@@ -1,0 +1,223 @@
+// Encodes record values as documents for an index mapping, and finds the fields that the mapping lacks.
+//
+// The search engine keeps a document's JSON text in `_source` and indexes a converted copy of each field. By
+// default it truncates 0.99 to 0 in an integer field, and maps the first fraction that it sees as a 32-bit float.
+//
+// Invariants: `_source` has every digit of the value. A fraction never reaches an integer field. Fields are
+// mapped only where the index leaves that to default dynamic mapping, so templates keep their effect.
+
+import { atField, DataError, describeValue } from '../../data/data-error.ts';
+import {
+  decimalParts,
+  exactDouble,
+  isIntegerLiteral,
+  isNumeric,
+  type Numeric,
+  toBigInt,
+} from '../../data/exact-number.ts';
+import { checkDepth } from '../../data/limits.ts';
+import { logicalTypeOf, temporalCount, temporalTypeOf } from '../../data/logical-type.ts';
+import { READABLE, toPayload } from '../../data/payload.ts';
+import { type DataSchema, isPlainObject, remembered, type SchemaType, setField } from '../../data/schema.ts';
+
+/** A field or an index, as the mapping API describes it. */
+export interface MappingNode {
+  readonly type?: string;
+  readonly dynamic?: string | boolean;
+  readonly enabled?: boolean;
+  readonly dynamic_templates?: readonly unknown[];
+  readonly properties?: Readonly<Record<string, MappingNode>>;
+}
+
+export interface DocumentOptions {
+  /** Whether new fields get the types of the record's schema. Otherwise only numbers are mapped. */
+  readonly usesSchema: boolean;
+  /** Whether a map with string keys is an object. Otherwise it is an array of `{key, value}`. */
+  readonly compactMaps: boolean;
+  /** Whether the document is merged into the stored one, which converts its numbers to doubles. */
+  readonly merged: boolean;
+}
+
+/** A field without a mapping. */
+export interface NewField {
+  /** The type for it, or undefined to leave it to dynamic mapping. */
+  readonly type: string | undefined;
+  readonly number: 'integer' | 'fraction' | undefined;
+}
+
+export interface EncodedDocument {
+  readonly source: Readonly<Record<string, unknown>>;
+  /** By dotted path. */
+  readonly newFields: ReadonlyMap<string, NewField>;
+}
+
+/** The position of a value in the mapping. */
+interface Position {
+  readonly path: string;
+  readonly node: MappingNode | undefined;
+  /** Whether an unknown field here would be mapped dynamically. */
+  readonly dynamic: boolean;
+  readonly depth: number;
+}
+
+const INTEGER_TYPES = new Set(['byte', 'short', 'integer', 'long', 'unsigned_long']);
+const FIELD_TYPES: Readonly<Partial<Record<SchemaType, string>>> = {
+  int8: 'byte',
+  int16: 'short',
+  int32: 'integer',
+  int64: 'long',
+  float: 'float',
+  double: 'double',
+  boolean: 'boolean',
+  string: 'text',
+  bytes: 'binary',
+};
+
+const fieldSchemas = remembered(({ fields = [] }) => new Map(fields.map((field) => [field.field, field])));
+
+/** @throws DataError if the index cannot store the value exactly */
+export function encodeDocument(
+  value: unknown,
+  schema: DataSchema | undefined,
+  mapping: MappingNode,
+  options: DocumentOptions,
+): EncodedDocument {
+  const encoder = new Encoder(options, (mapping.dynamic_templates?.length ?? 0) > 0);
+  const source = encoder.encode(value, schema, { path: '', node: mapping, dynamic: true, depth: 0 });
+  if (!isPlainObject(source))
+    throw new DataError('The value must be a struct or a JSON object to be a document.');
+  return { source, newFields: encoder.newFields };
+}
+
+/** Returns the body of a request that maps the new fields of documents, or undefined if there are none. */
+export function mappingUpdate(documents: readonly EncodedDocument[]): MappingNode | undefined {
+  const fields = new Map<string, NewField>();
+  for (const { newFields } of documents) for (const [path, field] of newFields) addField(fields, path, field);
+  const properties: Record<string, MappingNode> = {};
+  for (const [path, { type }] of fields) {
+    // The same subfield as in dynamic mapping, so that strings can be sorted and aggregated.
+    const keyword = type === 'text' ? { fields: { keyword: { type: 'keyword', ignore_above: 256 } } } : {};
+    if (type !== undefined) setField(properties, path, { type, ...keyword });
+  }
+  return Object.keys(properties).length === 0 ? undefined : { properties };
+}
+
+/** The first value decides the type, except that a fraction widens an integer. */
+function addField(fields: Map<string, NewField>, path: string, field: NewField): void {
+  const known = fields.get(path);
+  if (known === undefined || (known.number === 'integer' && field.number === 'fraction'))
+    fields.set(path, field);
+}
+
+class Encoder {
+  readonly newFields = new Map<string, NewField>();
+  readonly #options: DocumentOptions;
+  readonly #hasTemplates: boolean;
+
+  constructor(options: DocumentOptions, hasTemplates: boolean) {
+    this.#options = options;
+    this.#hasTemplates = hasTemplates;
+  }
+
+  encode(value: unknown, schema: DataSchema | undefined, position: Position): unknown {
+    if (value === null || value === undefined) return null;
+    if (logicalTypeOf(schema) !== undefined) return this.#scalar(value, schema, position);
+    if (Array.isArray(value)) {
+      const inner = { ...position, depth: position.depth + 1 };
+      checkDepth(inner.depth);
+      return value.map((item) => this.encode(item, schema?.items, inner));
+    }
+    const listsEntries = schema?.type === 'map' && !this.#options.compactMaps && position.depth > 0;
+    if (value instanceof Map || (listsEntries && isPlainObject(value)))
+      return [...(value instanceof Map ? value : Object.entries(value))].map(
+        ([key, each]: [unknown, unknown]) => ({
+          key: this.encode(key, schema?.keys, child(position, 'key')),
+          value: this.encode(each, schema?.values, child(position, 'value')),
+        }),
+      );
+    if (!isPlainObject(value)) return this.#scalar(value, schema, position);
+    const fields = schema?.type === 'struct' ? fieldSchemas(schema) : undefined;
+    const object: Record<string, unknown> = {};
+    for (const name of Object.keys(value)) {
+      try {
+        setField(
+          object,
+          name,
+          this.encode(value[name], fields?.get(name) ?? schema?.values, child(position, name)),
+        );
+      } catch (error) {
+        throw atField(name, error);
+      }
+    }
+    return object;
+  }
+
+  #scalar(value: unknown, schema: DataSchema | undefined, { path, node, dynamic }: Position): unknown {
+    if (typeof value === 'number' && !Number.isFinite(value))
+      throw new DataError(`The search engine cannot store ${value}.`);
+    const integerField = INTEGER_TYPES.has(node?.type ?? '');
+    // Kafka Connect's sinks write times as integers, so their indexes have integer fields for them.
+    const payload =
+      integerField && temporalTypeOf(schema) !== undefined
+        ? toPayload(undefined, temporalCount(schema!, value))
+        : toPayload(schema, value, READABLE);
+    if (integerField && hasFraction(payload))
+      throw new DataError(
+        `The index maps the field as ${node!.type}, which would truncate ${describeValue(payload)}. Map it as double in a new index.`,
+      );
+    if (this.#options.merged && isNumeric(payload) && !isLong(payload) && exactDouble(payload) === undefined)
+      throw new DataError(`An upsert would round ${describeValue(payload)}. Set "write.method" to insert.`);
+    if (node === undefined && dynamic) {
+      const number = isNumeric(payload) ? (isLong(payload) ? 'integer' : 'fraction') : undefined;
+      const inferred = number === undefined ? undefined : number === 'integer' ? 'long' : 'double';
+      const declared = this.#options.usesSchema && schema !== undefined ? fieldType(schema) : undefined;
+      addField(this.newFields, path, {
+        type: this.#hasTemplates ? undefined : (declared ?? inferred),
+        number,
+      });
+    }
+    return payload;
+  }
+}
+
+function child(parent: Position, name: string): Position {
+  checkDepth(parent.depth + 1);
+  let { node, dynamic } = parent;
+  // The search engine reads a dot in a name as a nested object.
+  for (const step of name.includes('.') ? name.split('.') : [name]) {
+    if (node === undefined) break;
+    if (node.dynamic !== undefined) dynamic = String(node.dynamic) === 'true';
+    if (node.enabled === false || !['object', 'nested'].includes(node.type ?? 'object')) dynamic = false;
+    node =
+      node.properties !== undefined && Object.hasOwn(node.properties, step)
+        ? node.properties[step]
+        : undefined;
+  }
+  return {
+    path: parent.depth === 0 ? name : `${parent.path}.${name}`,
+    node,
+    dynamic,
+    depth: parent.depth + 1,
+  };
+}
+
+function fieldType(schema: DataSchema): string | undefined {
+  const kind = logicalTypeOf(schema)?.kind;
+  if (kind === undefined || kind === 'jsonText') return FIELD_TYPES[schema.type];
+  if (kind === 'decimal') return 'double';
+  return kind === 'date' || kind === 'timestamp' ? 'date' : 'keyword';
+}
+
+function isLong(number: Numeric): boolean {
+  if (!isIntegerLiteral(number)) return false;
+  return typeof number === 'number' || BigInt.asIntN(64, toBigInt(number)) === toBigInt(number);
+}
+
+/** The search engine also converts numeric strings. */
+function hasFraction(value: unknown): boolean {
+  if (typeof value === 'string' || typeof value === 'number')
+    return Number.isFinite(Number(value)) && !Number.isInteger(Number(value));
+  if (!isNumeric(value)) return false;
+  const { unscaled, scale } = decimalParts(value);
+  return scale > 0 && unscaled % 10n ** BigInt(scale) !== 0n;
+}

@@ -1,0 +1,226 @@
+// Writes a batch of records to a search engine.
+//
+//     per index:  read mapping ─> encode ─> map new fields ─> read mapping ─> encode ─> _bulk ─> conflicts
+//
+// Invariants: write() resolves only after every record is stored, rejected, or skipped by configuration. The
+// changes of one document are sent in the order of their records.
+
+import {
+  RecordError,
+  type RecordTarget,
+  type Refuse,
+  type SinkRecord,
+  type WriteContext,
+} from '../../connector.ts';
+import { DataError } from '../../data/data-error.ts';
+import { inHalves } from '../../sink/in-halves.ts';
+import {
+  type BulkAction,
+  type BulkItem,
+  type BulkOptions,
+  formatItem,
+  type ItemResult,
+  readResponse,
+  toAction,
+  withTimestamp,
+} from './bulk-request.ts';
+import type { IndexCatalog } from './index-catalog.ts';
+import {
+  type DocumentOptions,
+  type EncodedDocument,
+  encodeDocument,
+  type MappingNode,
+  mappingUpdate,
+} from './index-mapping.ts';
+import { requireJson, type SearchEngine } from './search-engine.ts';
+
+/** Why a record is not stored. Each kind has its own config. */
+export type Rejection = 'null' | 'invalid' | 'malformed' | 'conflict';
+
+export interface SearchWriterOptions {
+  readonly engine: SearchEngine;
+  readonly catalog: IndexCatalog;
+  readonly bulk: BulkOptions;
+  readonly documents: (topic: string) => DocumentOptions;
+  readonly maxRequestBytes: number;
+  /** Whether a record replaces a document with a higher version. */
+  readonly overwrites: boolean;
+  /** Rejects, logs or ignores a record. */
+  readonly reject: (kind: Rejection, record: SinkRecord, error: Error, refuse: Refuse) => void;
+}
+
+interface Encoded {
+  readonly item: BulkItem;
+  readonly document: EncodedDocument | undefined;
+}
+
+type Reject = (kind: Rejection, record: SinkRecord, error: unknown) => void;
+
+export class SearchWriter implements RecordTarget {
+  readonly #options: SearchWriterOptions;
+
+  constructor(options: SearchWriterOptions) {
+    this.#options = options;
+  }
+
+  async write(records: readonly SinkRecord[], { refuse, signal }: WriteContext): Promise<void> {
+    const reject: Reject = (kind, record, error) => {
+      if (!(error instanceof RecordError || error instanceof DataError)) throw error;
+      this.#options.reject(kind, record, error, refuse);
+    };
+    const actions = records.flatMap((record) => {
+      try {
+        return toAction(record, this.#options.bulk) ?? [];
+      } catch (error) {
+        reject(record.value === null ? 'null' : 'invalid', record, error);
+        return [];
+      }
+    });
+    for (const [index, ofIndex] of Map.groupBy(actions, (action) => action.index)) {
+      for (let remaining: readonly BulkAction[] = ofIndex; remaining.length > 0;) {
+        const encoded = await this.#prepare(index, remaining, reject, signal);
+        const count = safePrefix(encoded);
+        const items = encoded.map(({ item }) => item);
+        for (const part of splitBySize(items.slice(0, count), this.#options.maxRequestBytes))
+          await inHalves(
+            part,
+            (some) => this.#store(some, reject, signal),
+            ({ record }, error) => reject('malformed', record, error),
+          );
+        remaining = items.slice(count);
+      }
+    }
+  }
+
+  /** Maps the new fields, and encodes the documents for the mapping that the index has afterwards. */
+  async #prepare(
+    index: string,
+    actions: readonly BulkAction[],
+    reject: Reject,
+    signal: AbortSignal,
+  ): Promise<readonly Encoded[]> {
+    const { catalog } = this.#options;
+    let mapping: MappingNode;
+    try {
+      mapping = await catalog.mapping(index, signal);
+    } catch (error) {
+      for (const { record } of actions) reject('invalid', record, error);
+      return [];
+    }
+    const encoded = this.#encode(actions, mapping, reject);
+    const introducing = firstWithEachField(encoded);
+    if (introducing.length === 0) return encoded;
+    // One document can make the update fail, for example by exceeding the field limit. Its own item then fails.
+    await inHalves(
+      introducing,
+      async (part) => {
+        if (!(await catalog.addFields(index, mappingUpdate(part)!, signal)))
+          throw new RecordError('mapping rejected');
+      },
+      () => {},
+    );
+    return this.#encode(
+      encoded.map(({ item }) => item),
+      await catalog.mapping(index, signal),
+      reject,
+    );
+  }
+
+  #encode(actions: readonly BulkAction[], mapping: MappingNode, reject: Reject): readonly Encoded[] {
+    const { bulk, documents } = this.#options;
+    return actions.flatMap((action): Encoded[] => {
+      const { record } = action;
+      if (action.type === 'delete') return [{ item: { ...action, source: undefined }, document: undefined }];
+      try {
+        const document = encodeDocument(record.value, record.valueSchema, mapping, documents(record.topic));
+        const source = bulk.streams
+          ? withTimestamp(document.source, record, bulk.timeFields)
+          : document.source;
+        return [{ item: { ...action, source: JSON.stringify(source) }, document }];
+      } catch (error) {
+        reject('malformed', record, error);
+        return [];
+      }
+    });
+  }
+
+  async #store(items: readonly BulkItem[], reject: Reject, signal: AbortSignal): Promise<void> {
+    const results = await this.#send(items, signal);
+    const failures: (readonly [Rejection, SinkRecord, Error])[] = [];
+    // Offsets of different partitions are not comparable, so a higher version does not prove that the stored
+    // document is newer. If this is a replay instead, the newer record follows again and restores the document.
+    const overwrites = new Map<string | undefined, BulkItem>();
+    for (const [at, result] of results.entries()) {
+      const item = items[at]!;
+      if (result.outcome === 'stored') overwrites.delete(item.id);
+      else if (result.outcome === 'rejected') failures.push(['malformed', item.record, result.error]);
+      else if (this.#options.overwrites) overwrites.set(item.id, { ...item, version: result.storedVersion });
+      else failures.push(['conflict', item.record, result.error]);
+    }
+    if (overwrites.size > 0) {
+      // A worker that has lost the partition must not replace what the new owner has written.
+      signal.throwIfAborted();
+      const again = [...overwrites.values()];
+      // A second conflict means that another partition has just written the document, so that one is newer.
+      for (const [at, result] of (await this.#send(again, signal)).entries())
+        if (result.outcome === 'rejected') failures.push(['malformed', again[at]!.record, result.error]);
+    }
+    for (const failure of failures) reject(...failure);
+  }
+
+  /** @throws RecordError if the search engine rejects the request as a whole for its size or syntax */
+  async #send(items: readonly BulkItem[], signal: AbortSignal): Promise<readonly ItemResult[]> {
+    const body = items.map(formatItem).join('');
+    const response = await this.#options.engine.send({ method: 'POST', path: '/_bulk', body, signal });
+    if (response.status === 400 || response.status === 413)
+      throw new RecordError(
+        `The search engine rejected the request with ${response.status}: ${response.text.slice(0, 300)}`,
+      );
+    return readResponse(requireJson(response, 'write documents'), items);
+  }
+}
+
+/** Returns the documents that are the first to need a certain type for a field. */
+function firstWithEachField(encoded: readonly Encoded[]): readonly EncodedDocument[] {
+  const seen = new Map<string, string | undefined>();
+  return encoded.flatMap(({ document }) => {
+    if (document === undefined) return [];
+    const first = [...document.newFields].filter(
+      ([path, { type }]) => !seen.has(path) || (seen.get(path) === 'long' && type === 'double'),
+    );
+    for (const [path, { type }] of first) seen.set(path, type);
+    return first.some(([, { type }]) => type !== undefined)
+      ? [{ ...document, newFields: new Map(first) }]
+      : [];
+  });
+}
+
+/**
+ * Returns how many documents can be sent before the mapping must be read again. Dynamic mapping can make an
+ * integer field for one document, and would then truncate a fraction in a later one.
+ */
+function safePrefix(encoded: readonly Encoded[]): number {
+  const integers = new Set<string>();
+  for (const [at, { document }] of encoded.entries()) {
+    for (const [path, { number }] of document?.newFields ?? []) {
+      if (number === 'fraction' && integers.has(path)) return at;
+      if (number === 'integer') integers.add(path);
+    }
+  }
+  return encoded.length;
+}
+
+function splitBySize(items: readonly BulkItem[], maxBytes: number): readonly (readonly BulkItem[])[] {
+  const parts: BulkItem[][] = [];
+  let bytes = Infinity;
+  for (const item of items) {
+    const size = Buffer.byteLength(formatItem(item));
+    if (bytes + size > maxBytes) {
+      parts.push([]);
+      bytes = 0;
+    }
+    parts.at(-1)!.push(item);
+    bytes += size;
+  }
+  return parts;
+}

@@ -1,0 +1,64 @@
+// Obtains access tokens with the OAuth 2.0 client credentials grant (RFC 6749, section 4.4).
+//
+// Invariants: a token is reused until the receiver rejects it. No error message contains a token or a secret.
+
+import { ConnectorFailure, RetriableError } from '../../connector.ts';
+import { basicLogin, exchange } from '../http-request.ts';
+
+export interface OAuthOptions {
+  readonly tokenUrl: string;
+  readonly clientId: string;
+  readonly clientSecret: string;
+  readonly scope: string | undefined;
+  /** `header` sends the credentials with basic authentication, and `url` as form parameters. */
+  readonly mode: 'header' | 'url';
+  /** The field of the response that holds the token. */
+  readonly tokenField: string;
+  readonly timeoutMs: number;
+}
+
+export class OAuthClient {
+  readonly #options: OAuthOptions;
+  #token: string | undefined;
+
+  constructor(options: OAuthOptions) {
+    this.#options = options;
+  }
+
+  /** Returns the value of the Authorization header. @param refresh whether to request a new token */
+  async authorization(refresh: boolean, signal: AbortSignal): Promise<string> {
+    if (refresh || this.#token === undefined) this.#token = await this.#requestToken(signal);
+    return `Bearer ${this.#token}`;
+  }
+
+  async #requestToken(signal: AbortSignal): Promise<string> {
+    const { tokenUrl, clientId, clientSecret, scope, mode, tokenField, timeoutMs } = this.#options;
+    const body = new URLSearchParams({
+      grant_type: 'client_credentials',
+      ...(scope === undefined ? {} : { scope }),
+      ...(mode === 'url' ? { client_id: clientId, client_secret: clientSecret } : {}),
+    });
+    const headers = mode === 'header' ? basicLogin(clientId, clientSecret) : {};
+    const target = { called: 'The token endpoint', setting: 'oauth2.token.url', timeout: timeoutMs, headers };
+    const { status, text } = await exchange(
+      target,
+      tokenUrl,
+      { method: 'POST', body, redirect: 'manual' },
+      signal,
+    );
+    const problem = `The token endpoint at ${new URL(tokenUrl).origin} responded with ${status}`;
+    if (status >= 500 || status === 408 || status === 429) throw new RetriableError(`${problem}.`);
+    if (status >= 300)
+      throw new ConnectorFailure(`${problem}. Check "oauth2.client.id" and "oauth2.client.secret".`);
+    let token: unknown;
+    try {
+      token = (JSON.parse(text) as Record<string, unknown>)[tokenField];
+    } catch {
+      // The error below also covers a body that is not a JSON object.
+    }
+    if (typeof token === 'string' && /^[!-~]+$/.test(token)) return token;
+    throw new ConnectorFailure(
+      `${problem}, but without a token in "${tokenField}". Check "oauth2.token.property".`,
+    );
+  }
+}

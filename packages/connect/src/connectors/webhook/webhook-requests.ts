@@ -1,0 +1,131 @@
+// Converts records to the URLs and bodies of webhook requests.
+//
+// Invariants: a body has every digit and byte of its values. Record data is percent-encoded in a URL, and cannot
+// change the host or leave the configured path.
+
+import { RecordError, type SinkRecord } from '../../connector.ts';
+import { READABLE, stringifyJson, toPayload } from '../../data/payload.ts';
+import { getField, isPlainObject } from '../../data/schema.ts';
+import { replaceFirst } from '../../transforms/java-pattern.ts';
+import { batchSize, replacements, type WebhookSettings } from './webhook-settings.ts';
+
+/** One record's part of a request. */
+export interface Message {
+  readonly record: SinkRecord;
+  readonly method: string;
+  readonly url: string;
+  readonly batchKey: string;
+  /** Undefined for a DELETE request. */
+  readonly body: Uint8Array | undefined;
+}
+
+const PLACEHOLDER = /\$\{([^}]+)\}/g;
+
+export class WebhookRequests {
+  /** The configured URL, which can have placeholders. */
+  readonly url: string;
+  readonly #settings: WebhookSettings;
+  readonly #replacements: NonNullable<ReturnType<typeof replacements>>;
+  readonly #framing: readonly [prefix: Buffer, separator: Buffer, suffix: Buffer];
+
+  constructor(settings: WebhookSettings) {
+    this.url = (settings['http.url'] ?? settings['http.api.url'])!;
+    this.#settings = settings;
+    this.#replacements = replacements(settings)!;
+    let framing = ['', '', ''];
+    if (settings['request.body.format'] === 'json') {
+      if (settings['batch.json.as.array']) framing = ['[', ',', ']'];
+    } else if (settings['batching.enabled'])
+      framing = [settings['batch.prefix'], settings['batch.separator'], settings['batch.suffix']];
+    this.#framing = framing.map((text) => Buffer.from(text)) as [Buffer, Buffer, Buffer];
+  }
+
+  /** Whether the URL depends on the record. */
+  get isTemplate(): boolean {
+    return this.url.includes('${');
+  }
+
+  /** @throws RecordError or DataError */
+  toMessage(record: SinkRecord): Message {
+    const deletes = record.value === null && this.#settings['behavior.on.null.values'] === 'delete';
+    return {
+      record,
+      method: deletes ? 'DELETE' : this.#settings['request.method'],
+      url: this.url.replaceAll(PLACEHOLDER, (_, name: string) => urlPart(name, lookUp(name, record))),
+      batchKey: this.#settings['batch.key.pattern'].replaceAll(
+        PLACEHOLDER,
+        (_, name: string) => lookUp(name, record) ?? '',
+      ),
+      body: deletes ? undefined : this.#encode(record),
+    };
+  }
+
+  /** Groups consecutive messages, so that requests keep the order of the records. */
+  toBatches(messages: readonly Message[]): readonly (readonly Message[])[] {
+    const batches: Message[][] = [];
+    for (const message of messages) {
+      const batch = batches.at(-1);
+      const first = batch?.[0];
+      const fits =
+        first?.body !== undefined &&
+        message.body !== undefined &&
+        first.url === message.url &&
+        first.batchKey === message.batchKey &&
+        batch!.length < batchSize(this.#settings);
+      if (fits) batch!.push(message);
+      else batches.push([message]);
+    }
+    return batches;
+  }
+
+  /** Returns null for a DELETE request. */
+  body(batch: readonly Message[]): Buffer<ArrayBuffer> | null {
+    if (batch[0]!.body === undefined) return null;
+    const [prefix, separator, suffix] = this.#framing;
+    return Buffer.concat([
+      ...batch.flatMap(({ body }, at) => [at === 0 ? prefix : separator, body!]),
+      suffix,
+    ]);
+  }
+
+  #encode({ value, valueSchema }: SinkRecord): Uint8Array {
+    const raw = this.#settings['request.body.format'] === 'string';
+    if (raw && value instanceof Uint8Array) {
+      if (this.#replacements.length > 0)
+        throw new RecordError('"regex.patterns" cannot be applied to bytes.');
+      return value;
+    }
+    let text =
+      raw && typeof value === 'string'
+        ? value
+        : stringifyJson(value, value === null ? undefined : valueSchema);
+    // The patterns are global, so this replaces every match.
+    for (const [pattern, replacement] of this.#replacements) text = replaceFirst(text, pattern, replacement);
+    if (!text.isWellFormed())
+      throw new RecordError('The value has an unpaired surrogate, which UTF-8 cannot encode.');
+    return Buffer.from(text);
+  }
+}
+
+function lookUp(name: string, { topic, key, keySchema, value, valueSchema }: SinkRecord): string | undefined {
+  if (name === 'topic') return topic;
+  const [data, schema] = name === 'key' ? [key, keySchema] : [value, valueSchema];
+  let found = data === null ? null : toPayload(schema, data, READABLE);
+  if (name !== 'key')
+    for (const step of name.split('.')) found = isPlainObject(found) ? getField(found, step) : undefined;
+  if (found === null || found === undefined) return undefined;
+  return typeof found === 'string' ? found : JSON.stringify(found);
+}
+
+/** The limit of common servers for a whole request line. */
+const MAX_URL_PART_LENGTH = 8000;
+
+function urlPart(name: string, text: string | undefined): string {
+  // URL parsers resolve dot segments even if they are percent-encoded.
+  if (text === undefined || ['', '.', '..'].includes(text) || !text.isWellFormed())
+    throw new RecordError(`The record has no valid value for \${${name}} in the URL.`);
+  const encoded = encodeURIComponent(text);
+  if (encoded.length > MAX_URL_PART_LENGTH)
+    throw new RecordError(`The value for \${${name}} is too long for a URL.`);
+  return encoded;
+}
