@@ -10,7 +10,9 @@ import java.lang.reflect.InvocationTargetException;
 import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.List;
-import org.apache.kafka.common.utils.Exit;
+// Exit is in the first package up to Kafka 4.3, and in the second from 4.4 on.
+import org.apache.kafka.common.utils.*;
+import org.apache.kafka.common.utils.internals.*;
 
 /**
  * Runs Kafka's command-line tools one after the other in one JVM, since starting a JVM for each costs more than all they do.
