@@ -43,6 +43,8 @@ export interface SharedLogSettings extends TailLimits {
   readonly firstReadBytes: number;
   /** ... and at a time by those who read on. */
   readonly readAheadBytes: number;
+  /** Attempts for a read that fails verification, or whose object a merge has replaced. */
+  readonly readAttempts: number;
   /** How often small rows are looked for. */
   readonly mergeIntervalMs: number;
   /** A partition has something to merge when commits have left so many rows. */
@@ -95,6 +97,7 @@ export const DEFAULT_SHARED_LOG_SETTINGS: SharedLogSettings = {
   objectBlockBytes: 32 * MB,
   firstReadBytes: 1 * MB,
   readAheadBytes: 2 * MB,
+  readAttempts: 5,
   mergeIntervalMs: 5_000,
   mergeMinRows: 32,
   mergedMaxBytes: 32 * MB,

@@ -1,4 +1,5 @@
 // For tests: processes of a simulated cluster, each with a log store over the same sequencer and the same object store.
+import type { Clock } from '@moldau/runtime';
 import {
   SimulatedObjectStore,
   type SimulatedProcessObjectStore,
@@ -25,6 +26,8 @@ export class ClusterWorld {
   readonly upkeep: SimulatedUpkeep;
   readonly faults = databaseFaults();
   cleaner: Partial<CleanerSettings> = {};
+  /** See `ObjectIdParts.mayBind`. It applies to processes that start later. */
+  mayBind: (() => Promise<boolean>) | undefined;
   readonly objects: SimulatedObjectStore;
   readonly #settings: Partial<SharedLogSettings>;
 
@@ -36,8 +39,8 @@ export class ClusterWorld {
     this.objects = new SimulatedObjectStore({ scheduler: this.scheduler });
   }
 
-  start(settings: Partial<SharedLogSettings> = {}): ClusterProcess {
-    return new ClusterProcess(this, { ...this.#settings, ...settings });
+  start(settings: Partial<SharedLogSettings> = {}, clock: Clock = this.scheduler.clock): ClusterProcess {
+    return new ClusterProcess(this, { ...this.#settings, ...settings }, clock);
   }
 
   run<T>(work: Promise<T>): Promise<T> {
@@ -66,7 +69,7 @@ export class ClusterProcess {
   readonly database: Unreliable;
   readonly #objects: SimulatedProcessObjectStore;
 
-  constructor(world: ClusterWorld, settings: Partial<SharedLogSettings>) {
+  constructor(world: ClusterWorld, settings: Partial<SharedLogSettings>, clock: Clock) {
     const { scheduler, faults } = world;
     this.#world = world;
     this.database = new Unreliable({ faults, scheduler, random: scheduler.random.fork() });
@@ -75,14 +78,18 @@ export class ClusterProcess {
     this.store = new ClusterLogStore(
       {
         objects: this.#objects,
-        clock: scheduler.clock,
+        clock,
         random: scheduler.random.fork(),
         settings,
         cleaner: () => world.cleaner,
         logger: { info: (_details, message) => this.infos.push(message), warn: record, error: record },
         onFatal: (reason) => this.fatal.push(reason),
       },
-      { sequencer: this.database.reach(world.sequencer), upkeep: this.database.reach(world.upkeep) },
+      {
+        sequencer: this.database.reach(world.sequencer),
+        upkeep: this.database.reach(world.upkeep),
+        mayBind: world.mayBind,
+      },
     );
   }
 

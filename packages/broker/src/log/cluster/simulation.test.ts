@@ -3,14 +3,16 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import { simulate } from './simulation.ts';
-import type { LeftOut } from './simulated-sequencer.ts';
+import { simulate, type SimulationOptions } from './simulation.ts';
 
 const FIRST_SEED = Number(process.env['FIRST_SEED'] ?? 1);
 const SEEDS = Number(process.env['SEEDS'] ?? 6);
 
 /** Tries seeds until the checker finds something of this kind. */
-async function isFound(leftOut: LeftOut, problem: RegExp): Promise<boolean> {
+async function isFound(
+  leftOut: NonNullable<SimulationOptions['leftOut']>,
+  problem: RegExp,
+): Promise<boolean> {
   for (let seed = 1; seed <= 60; seed++) {
     const { problems } = await simulate({ seed, ms: 20_000, leftOut });
     if (problems.some((found) => problem.test(found))) return true;
@@ -21,7 +23,8 @@ async function isFound(leftOut: LeftOut, problem: RegExp): Promise<boolean> {
 describe('a simulated cluster whose leaders change while everything fails', () => {
   it('keeps every acknowledged batch, once, where it was', async () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
-      const { problems } = await simulate({ seed });
+      const { problems, badReads } = await simulate({ seed });
+      assert.ok(badReads > 0);
       assert.deepEqual(problems, [], `seed ${seed}`);
     }
   });
@@ -36,5 +39,21 @@ describe('a simulated cluster whose leaders change while everything fails', () =
 
   it('loses some when they do not check that the intent of their object is open', async () => {
     assert(await isFound({ intent: true }, /acknowledged .* is lost/));
+  });
+
+  it('deletes fresh records when brokers use their own clocks', async () => {
+    assert(await isFound({ clusterClock: true }, /retention deleted \d+ fresh records/));
+  });
+
+  it("deletes fresh records when a jump of PostgreSQL's clock is trusted immediately", async () => {
+    assert(await isFound({ jumpGuard: true }, /retention deleted \d+ fresh records/));
+  });
+
+  it('serves wrong batches when checksums are not bound to object and partition', async () => {
+    assert(await isFound({ boundChecksums: true }, /was never written there/));
+  });
+
+  it('reports intact data as corrupt when a bad read is not retried', async () => {
+    assert(await isFound({ readRetries: true }, /is damaged at byte/));
   });
 });

@@ -9,11 +9,13 @@
 // Everything is drawn from the seed.
 import { writeBatchHeader } from '@moldau/protocol/records/batch-header.ts';
 import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
-import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
+import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
+import type { Clock } from '@moldau/runtime';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 
 import { TEST_CONFIG, TOPIC_ID } from '../log-fixture.ts';
 import { LogError, type AppendedBatch, type LogObserver, type PartitionLog } from '../partition-log.ts';
+import { ClockAndReadFaults, RETENTION_MS, type RemovedClockAndReadGuards } from './clock-and-read-faults.ts';
 import type { FollowedPartitionLog } from './followed-partition-log.ts';
 import type { Followers } from './followers.ts';
 import { ClusterWorld, partitionId, type ClusterProcess } from './shared-log-fixture.ts';
@@ -23,12 +25,13 @@ const PROCESSES = 3;
 const PARTITIONS = 3;
 const KB = 1024;
 const ID_AT = 61;
+const CONFIG = { ...TEST_CONFIG, retentionMs: RETENTION_MS };
 
 export interface SimulationOptions {
   readonly seed: number;
   /** Simulated time with faults. */
   readonly ms?: number;
-  readonly leftOut?: LeftOut;
+  readonly leftOut?: LeftOut & RemovedClockAndReadGuards;
 }
 
 interface Append {
@@ -36,6 +39,7 @@ interface Append {
   readonly partition: number;
   readonly baseOffset: number;
   readonly lastOffset: number;
+  readonly leaderEpoch: number;
   acknowledged: boolean;
 }
 
@@ -51,17 +55,24 @@ class Lead implements LogObserver {
     this.epoch = epoch;
   }
 
-  append(id: number, records: number, size: number): Append | undefined {
+  append(id: number, records: number, size: number, timestamp: number): Append | undefined {
     const log = this.log!;
-    const batch = batchWithId(id, log.endOffset, records, size, this.epoch);
+    const batch = batchWithId(id, log.endOffset, records, size, this.epoch, timestamp);
     try {
       log.append([batch]);
     } catch (error) {
       if (error instanceof LogError) return undefined;
       throw error;
     }
-    const { baseOffset, lastOffset } = batch;
-    const append = { id, partition: this.partition, baseOffset, lastOffset, acknowledged: false };
+    const { baseOffset, lastOffset, leaderEpoch } = batch;
+    const append = {
+      id,
+      partition: this.partition,
+      baseOffset,
+      lastOffset,
+      leaderEpoch,
+      acknowledged: false,
+    };
     this.#waiting.push(append);
     return append;
   }
@@ -88,6 +99,7 @@ export interface SimulationResult {
   readonly acknowledged: number;
   readonly refused: number;
   readonly changesOfLeader: number;
+  readonly badReads: number;
 }
 
 export async function simulate(options: SimulationOptions): Promise<SimulationResult> {
@@ -98,6 +110,9 @@ class Simulation {
   readonly #world: ClusterWorld;
   readonly #random: SeededRandom;
   readonly #ms: number;
+  readonly #clocksAndReads: ClockAndReadFaults;
+  /** By process. */
+  readonly #clocks: Clock[] = [];
   readonly #processes: ClusterProcess[] = [];
   /** By process, then by partition. */
   readonly #leads: (Lead | undefined)[][] = [];
@@ -135,12 +150,21 @@ class Simulation {
       intentMs: 5000,
       graceMs: 3000,
       againMs: 90_000,
+      retentionCheckIntervalMs: 3000,
+      ...(leftOut?.readRetries === true ? { readAttempts: 1 } : {}),
     };
     this.#ms = ms;
     this.#world = new ClusterWorld(settings, seed, leftOut);
     this.#random = this.#world.scheduler.random.fork();
+    this.#clocksAndReads = new ClockAndReadFaults(
+      this.#world.scheduler.clock,
+      this.#random.fork(),
+      leftOut ?? {},
+    );
+    if (leftOut?.boundChecksums === true) this.#world.mayBind = async () => false;
     for (let i = 0; i < PROCESSES; i++) {
-      this.#processes.push(this.#world.start());
+      this.#clocks.push(this.#clocksAndReads.processClock());
+      this.#processes.push(this.#world.start({}, this.#clocks[i]));
       this.#leads.push([]);
     }
   }
@@ -168,6 +192,8 @@ class Simulation {
       removed: 0.1,
     });
     objects.faults.setRates({ put: 0.05, get: 0.02, remove: 0.1 });
+    this.#clocksAndReads.startBadReads(objects);
+    this.#repeat(4000, () => this.#clocksAndReads.setSomeClock());
     this.#produce();
     this.#changeLeaders();
     this.#pauseSometimes();
@@ -177,6 +203,7 @@ class Simulation {
     this.#over = true;
     faults.clear();
     objects.faults.clear();
+    this.#clocksAndReads.end(objects);
     for (const { database } of this.#processes) database.goOn();
     // What is late arrives.
     await scheduler.runFor(120_000);
@@ -190,6 +217,7 @@ class Simulation {
       acknowledged: this.#appends.filter(({ acknowledged }) => acknowledged).length,
       refused: this.#appends.filter(({ acknowledged }) => !acknowledged).length,
       changesOfLeader: this.#changes,
+      badReads: this.#clocksAndReads.badReads,
     };
   }
 
@@ -201,13 +229,10 @@ class Simulation {
     const lead = new Lead(partition, epoch);
     this.#later(50, () => {
       const { store } = this.#processes[process]!;
-      store.open(partitionId(partition), TEST_CONFIG, lead, epoch).then(
-        (log) => {
-          lead.log = log;
-          this.#leads[process]![partition] = lead;
-        },
-        () => {},
-      );
+      store.open(partitionId(partition), CONFIG, lead, epoch).then((log) => {
+        lead.log = log;
+        this.#leads[process]![partition] = lead;
+      }, this.#noteUnlessKnown);
     });
   }
 
@@ -222,11 +247,15 @@ class Simulation {
   /** Every process that believes to lead takes what comes. */
   #produce(): void {
     this.#repeat(30, () => {
-      const leads = this.#leads.flatMap((partitions) => partitions.filter((lead) => lead !== undefined));
-      for (const lead of leads) {
+      const leads = this.#leads.flatMap((partitions, process) =>
+        partitions.filter((lead) => lead !== undefined).map((lead) => ({ lead, process })),
+      );
+      for (const { lead, process } of leads) {
         if (this.#random.chance(0.5)) continue;
         const size = this.#random.chance(0.2) ? 1 + this.#random.integer(6 * KB) : this.#random.integer(300);
-        const append = lead.append(this.#appends.length + 1, 1 + this.#random.integer(5), size);
+        // The leader sets the timestamp, as with LogAppendTime.
+        const timestamp = this.#clocks[process]!.now();
+        const append = lead.append(this.#appends.length + 1, 1 + this.#random.integer(5), size, timestamp);
         if (append !== undefined) this.#appends.push(append);
       }
     });
@@ -288,11 +317,11 @@ class Simulation {
         throw new LogError('CORRUPT', `nothing at ${offset} of ${partition}, below ${to}`);
       for (const bytes of buffers) {
         for (const at of batchPositions(bytes)) {
-          this.#saw(
-            partition,
-            batchBaseOffset(bytes, at),
-            new DataView(bytes.buffer, bytes.byteOffset + at).getUint32(ID_AT),
-          );
+          const id = new DataView(bytes.buffer, bytes.byteOffset + at).getUint32(ID_AT);
+          const written = this.#appends[id - 1];
+          if (written?.partition !== partition || written.leaderEpoch !== batchLeaderEpoch(bytes, at))
+            this.#problems.push(`${partition}@${offset}: a batch was served that was never written there`);
+          this.#saw(partition, batchBaseOffset(bytes, at), id);
           offset = batchLastOffset(bytes, at) + 1;
         }
       }
@@ -313,7 +342,9 @@ class Simulation {
     const { store } = this.#world.start();
     try {
       const log = await this.#world.run(store.open(partitionId(partition), TEST_CONFIG, lead, epoch));
-      await this.#world.run(this.#read(partition, log, 0, log.durableEndOffset));
+      if (log.startOffset > 0)
+        this.#problems.push(`retention deleted ${log.startOffset} fresh records of ${partition}`);
+      await this.#world.run(this.#read(partition, log, log.startOffset, log.durableEndOffset));
     } catch (error) {
       this.#problems.push(String(error));
     }
@@ -358,6 +389,7 @@ function batchWithId(
   records: number,
   more: number,
   leaderEpoch: number,
+  timestamp: number,
 ): AppendedBatch {
   const bytes = new Uint8Array(ID_AT + 4 + more).fill(id);
   new DataView(bytes.buffer).setUint32(ID_AT, id);
@@ -367,12 +399,12 @@ function batchWithId(
     leaderEpoch,
     attributes: 0,
     lastOffsetDelta: records - 1,
-    baseTimestamp: id,
-    maxTimestamp: id,
+    baseTimestamp: timestamp,
+    maxTimestamp: timestamp,
     producerId: -1,
     producerEpoch: -1,
     baseSequence: -1,
     recordCount: records,
   });
-  return { bytes, baseOffset, lastOffset: baseOffset + records - 1, leaderEpoch, maxTimestamp: id };
+  return { bytes, baseOffset, lastOffset: baseOffset + records - 1, leaderEpoch, maxTimestamp: timestamp };
 }

@@ -24,15 +24,13 @@ import { ObjectBlocks } from './object-blocks.ts';
 import { objectKey } from './object-ids.ts';
 import type { Outage } from './outage.ts';
 import { partOf } from './row-parts.ts';
-import type { SharedLogSettings } from './settings.ts';
+import { DEFAULT_SHARED_LOG_SETTINGS, type SharedLogSettings } from './settings.ts';
 import type { RowPlace, Sequencer, Span, StoredRow } from './sequencer.ts';
 
 /** So many rows are asked for at a time. */
 const MAX_ROWS = 1000;
 /** So many are read together; no more than a quarter of the blocks of objects that are held: the next partition has its batches in the same ones. */
 const MAX_PARTS = 32;
-/** Attempts for a read that is corrupt, or whose object is missing because a merge has replaced its row. */
-const ATTEMPTS = 5;
 
 export interface StoredPiece extends Batches {
   /** All that the log has from this offset ... */
@@ -58,7 +56,7 @@ export interface StoredBatchesParts {
   readonly outage?: Outage;
   readonly settings: Pick<
     SharedLogSettings,
-    'firstReadBytes' | 'readAheadBytes' | 'readCacheBytes' | 'objectBlockBytes'
+    'firstReadBytes' | 'readAheadBytes' | 'readCacheBytes' | 'objectBlockBytes' | 'readAttempts'
   >;
 }
 
@@ -80,7 +78,7 @@ export class StoredBatches {
    * @throws LogError CORRUPT, IO
    */
   async read(partition: number, offset: number, before?: StoredPiece): Promise<StoredPiece | undefined> {
-    const { firstReadBytes, readAheadBytes } = this.#parts.settings;
+    const { firstReadBytes, readAheadBytes, readAttempts } = this.#parts.settings;
     const wanted = before === undefined ? firstReadBytes : readAheadBytes;
     let rest = before?.rest;
     for (let attempt = 1; ; attempt++) {
@@ -90,7 +88,7 @@ export class StoredBatches {
       } catch (error) {
         const isGone = error instanceof ObjectStoreError && error.code === 'NOT_FOUND';
         const isBad = error instanceof CorruptRowError;
-        if (!(isGone || isBad) || attempt === ATTEMPTS) throw readError(partition, offset, error);
+        if (!(isGone || isBad) || attempt >= readAttempts) throw readError(partition, offset, error);
         if (isBad) logBadRead(this.#parts.logger, partition, attempt, error);
         rest = undefined;
       }
@@ -280,7 +278,11 @@ export async function verifiedRow(
     try {
       return { bytes, starts: checkedRow(partition, row, bytes) };
     } catch (error) {
-      if (!(error instanceof CorruptRowError) || row.object === undefined || attempt === ATTEMPTS)
+      if (
+        !(error instanceof CorruptRowError) ||
+        row.object === undefined ||
+        attempt >= DEFAULT_SHARED_LOG_SETTINGS.readAttempts
+      )
         throw error;
       logBadRead(logger, partition, attempt, error);
     }

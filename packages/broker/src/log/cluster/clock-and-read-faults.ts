@@ -1,0 +1,130 @@
+// Faults of the cluster simulation: wrong wall clocks, and corrupt or swapped responses from object storage.
+//
+// No record of a run is older than the retention time, and nothing that is stored is corrupt. The checker can
+// therefore treat every deleted record, every wrong read and every CORRUPT error as an anomaly.
+//
+// Invariants: everything is drawn from the seed. A response is only tampered with if the previous response for
+// the same object was correct, so a reader that retries succeeds.
+import type { Clock } from '@moldau/runtime';
+import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import type { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
+
+import { silentLogger } from '../../telemetry/logger.ts';
+import { ClusterClock } from '../../time/cluster-clock.ts';
+import { JumpGuard } from '../../time/jump-guard.ts';
+
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+export const RETENTION_MS = 7 * DAY_MS;
+const SKEWS_MS = [0, 3000, 8 * DAY_MS, -8 * DAY_MS, 400 * DAY_MS];
+const SYNCHRONIZE_MS = 1000;
+const BAD_READ_RATE = 0.05;
+/** After a bad response, this many responses for the object are correct. Readers share blocks and retries. */
+const CLEAN_READS_AFTER = 8;
+
+/** Guards that a test removes, to show that the checker would notice. */
+export interface RemovedClockAndReadGuards {
+  /** Processes use their own wall clocks instead of PostgreSQL's. */
+  readonly clusterClock?: boolean;
+  /** A forward jump of PostgreSQL's clock is trusted immediately. */
+  readonly jumpGuard?: boolean;
+  /** Objects carry plain Kafka checksums. */
+  readonly boundChecksums?: boolean;
+  /** A read that fails verification is not repeated. */
+  readonly readRetries?: boolean;
+}
+
+export class ClockAndReadFaults {
+  readonly #trueClock: Clock;
+  readonly #random: SeededRandom;
+  readonly #removed: RemovedClockAndReadGuards;
+  /** One for each process. */
+  readonly #skews: { ms: number }[] = [];
+  readonly #postgresSkew = { ms: 0 };
+  readonly #cleanReads = new Map<string, number>();
+  /** Responses that were tampered with. */
+  badReads = 0;
+
+  constructor(trueClock: Clock, random: SeededRandom, removed: RemovedClockAndReadGuards) {
+    this.#trueClock = trueClock;
+    this.#random = random;
+    this.#removed = removed;
+  }
+
+  /** The clock of a new process on a machine with a wrong clock, assembled as in server-monitor.ts. */
+  processClock(): Clock {
+    const skew = { ms: this.#anySkew() };
+    this.#skews.push(skew);
+    const local = this.#skewed(skew);
+    if (this.#removed.clusterClock === true) return local;
+    const logger = silentLogger();
+    const postgres = this.#skewed(this.#postgresSkew);
+    const clock = new ClusterClock(local, logger);
+    const synchronize = (): void => {
+      clock.synchronize(postgres.now(), local.monotonic());
+      local.setTimer(SYNCHRONIZE_MS, synchronize);
+    };
+    synchronize();
+    const delayMs = this.#removed.jumpGuard === true ? 0 : DAY_MS;
+    const guard = new JumpGuard(clock, { thresholdMs: HOUR_MS, delayMs }, logger);
+    guard.resumeFrom({ wallMs: local.now(), holds: [] }, 'skew');
+    return guard;
+  }
+
+  /** Sets the clock of one process, or moves PostgreSQL's forward or back to the true time. */
+  setSomeClock(): void {
+    const skew = this.#skews[this.#random.integer(this.#skews.length + 1)];
+    if (skew !== undefined) skew.ms = this.#anySkew();
+    else this.#postgresSkew.ms = this.#postgresSkew.ms === 0 ? 8 * DAY_MS : 0;
+  }
+
+  startBadReads(store: SimulatedObjectStore): void {
+    store.tamper = (key, bytes, start) => {
+      const clean = this.#cleanReads.get(key) ?? 0;
+      this.#cleanReads.set(key, Math.max(0, clean - 1));
+      if (!key.startsWith('log/') || clean > 0 || !this.#random.chance(BAD_READ_RATE)) return bytes;
+      this.#cleanReads.set(key, CLEAN_READS_AFTER);
+      this.badReads += 1;
+      return this.#corrupt(store, bytes, start);
+    };
+  }
+
+  /** All clocks are right again, and so are all responses. */
+  end(store: SimulatedObjectStore): void {
+    for (const skew of [...this.#skews, this.#postgresSkew]) skew.ms = 0;
+    store.tamper = undefined;
+  }
+
+  #corrupt(store: SimulatedObjectStore, bytes: Uint8Array, start: number): Uint8Array {
+    const random = this.#random;
+    const kind = random.integer(3);
+    if (kind === 0) return bytes.subarray(0, random.integer(bytes.length + 1));
+    if (kind === 1) {
+      // Every second flip hits the fields of the first batch that Kafka's CRC does not cover.
+      const at = random.integer(random.chance(0.5) ? 16 : bytes.length + 1);
+      const bit = 1 << random.integer(8);
+      return bytes.map((byte, i) => (i === at ? byte ^ bit : byte));
+    }
+    // The most harmful swap is with an object that has the same offset at the same position.
+    const others = [...store.objects.values()].map((other) => other.subarray(start));
+    const offset = Buffer.from(bytes.subarray(0, 8));
+    const alike = others.find(
+      (other) => offset.equals(other.subarray(0, 8)) && other[61 + 3] !== bytes[61 + 3],
+    );
+    return alike ?? others[random.integer(others.length)]!;
+  }
+
+  #anySkew(): number {
+    return SKEWS_MS[this.#random.integer(SKEWS_MS.length)]!;
+  }
+
+  #skewed(skew: { readonly ms: number }): Clock {
+    const clock = this.#trueClock;
+    return {
+      now: () => clock.now() + skew.ms,
+      monotonic: () => clock.monotonic(),
+      setTimer: (delayMs, callback) => clock.setTimer(delayMs, callback),
+      defer: (callback) => clock.defer(callback),
+    };
+  }
+}
