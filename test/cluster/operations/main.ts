@@ -3,10 +3,20 @@
 import { inspect, parseArgs } from 'node:util';
 import { isToleratedGap } from '../../interop/missing-tool.ts';
 import { Services } from '../services.ts';
+import { CLOCK_CASES } from './clock-cases.ts';
 import { Deployment, type OperationsCase } from './deployment.ts';
 import { OWNERSHIP_CASES } from './ownership-cases.ts';
+import { POSTGRES_CASES } from './postgres-cases.ts';
+import { READ_CASES } from './read-cases.ts';
+import { REPLICA_CASES } from './replica-cases.ts';
 
-const CASES: readonly OperationsCase[] = [...OWNERSHIP_CASES];
+const CASES: readonly OperationsCase[] = [
+  ...READ_CASES,
+  ...POSTGRES_CASES,
+  ...CLOCK_CASES,
+  ...REPLICA_CASES,
+  ...OWNERSHIP_CASES,
+];
 
 const { values: options } = parseArgs({
   options: {

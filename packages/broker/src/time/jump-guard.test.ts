@@ -44,6 +44,15 @@ describe('JumpGuard', () => {
     assert.deepEqual(events(), ['clock.jumped', 'clock.jump_corrected']);
   });
 
+  it('warns of a jump back, and delays deletion when the clock returns', () => {
+    const { clock, guard, events } = setUp();
+    clock.jump(-8 * DAY);
+    assert.equal(guard.expiryLagMs(), 0);
+    clock.jump(8 * DAY);
+    assert.equal(guard.expiryLagMs(), 8 * DAY);
+    assert.deepEqual(events(), ['clock.jumped_back', 'clock.jumped']);
+  });
+
   it('does not extend an earlier hold because of a later jump', () => {
     const { clock, guard } = setUp();
     clock.jump(2 * DAY);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { clockFinding, partitionFindings, spaceFindings } from './cluster-findings.ts';
+import { clockFinding, partitionFindings, storageFindings, spaceFindings } from './cluster-findings.ts';
 
 const partition = (number: number, leader: number, isr: readonly number[]) => ({
   partition: number,
@@ -53,4 +53,15 @@ test('a disk that is full, but not a store that tells of no end', () => {
   const verdicts = (usableBytes: number) =>
     spaceFindings(1, [{ path: '/data', usableBytes }]).map(({ verdict }) => verdict);
   assert.deepEqual([0, -1, 1e9].map(verdicts), [['failure'], [], []]);
+});
+
+test('storage is only reported as working if every broker was checked', () => {
+  const logDir = { path: '/data', usableBytes: -1, error: undefined };
+  const healthy = { broker: 0, error: undefined, logDirs: [logDir] };
+  const verdicts = (second: Parameters<typeof storageFindings>[0][number]): string[] =>
+    storageFindings([healthy, second]).map(({ verdict }) => verdict);
+  assert.deepEqual(verdicts(healthy), ['ok']);
+  assert.deepEqual(verdicts({ ...healthy, logDirs: [logDir, { ...logDir, error: 56 }] }), ['failure']);
+  assert.deepEqual(verdicts({ ...healthy, error: { code: 'TIMED_OUT', message: '' } }), ['failure']);
+  assert.deepEqual(verdicts({ ...healthy, error: { code: 'CLUSTER_AUTHORIZATION_FAILED', message: '' } }), ['skipped']);
 });

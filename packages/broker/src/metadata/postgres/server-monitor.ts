@@ -49,7 +49,9 @@ export async function startServerMonitor(options: ServerMonitorOptions): Promise
   };
   await poll();
   const guard = new JumpGuard(clusterClock, limits, logger);
-  guard.resumeFrom({ wallMs: local.now(), holds: [] }, "PostgreSQL's clock is far ahead of this machine's");
+  // A new process has no history, so its own clock is the only second opinion.
+  const wallMs = Math.min(local.now(), clusterClock.now());
+  guard.resumeFrom({ wallMs, holds: [] }, "PostgreSQL's clock is far ahead of this machine's");
   let timer: Timer | undefined;
   let closed = false;
   const pollAgain = async (): Promise<void> => {
