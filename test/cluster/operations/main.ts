@@ -9,12 +9,14 @@ import { OWNERSHIP_CASES } from './ownership-cases.ts';
 import { POSTGRES_CASES } from './postgres-cases.ts';
 import { READ_CASES } from './read-cases.ts';
 import { REPLICA_CASES } from './replica-cases.ts';
+import { UPGRADE_CASES } from './upgrade-cases.ts';
 
 const CASES: readonly OperationsCase[] = [
   ...READ_CASES,
   ...POSTGRES_CASES,
   ...CLOCK_CASES,
   ...REPLICA_CASES,
+  ...UPGRADE_CASES,
   ...OWNERSHIP_CASES,
 ];
 

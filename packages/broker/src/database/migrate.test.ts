@@ -3,7 +3,7 @@ import { after, describe, it } from 'node:test';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { testDatabase } from '../testing/test-database.ts';
 import type { Database } from './database.ts';
-import { migrate } from './migrate.ts';
+import { lockOutOlder, migrate } from './migrate.ts';
 import { openPostgres } from './postgres-database.ts';
 import { MIGRATIONS, type Migration } from './schema.ts';
 
@@ -71,6 +71,20 @@ describe('the tables of the cluster', { skip: real.missing }, () => {
     await assert.rejects(migrate(database, newer), /that runs on host-2\. Nothing was changed/);
     await database.query({ name: '', text: 'delete from sessions where schema_version = 2' });
     await migrate(database, newer);
+  });
+
+  it('lock older programs out only after the last of them has left', async () => {
+    const database = await open('rolling');
+    const steps = [...MIGRATIONS, step(MIGRATIONS.length + 1, MIGRATIONS.at(-1)!.needs)];
+    await migrate(database, steps);
+    const run = (text: string) => database.query({ name: '', text });
+    await run(`insert into sessions (id, folder, host, program, schema_version, broker_ids, secret, lease_end)
+      values ('old', '', '', '', ${MIGRATIONS.length}, '{0}', '', now() - interval '1 minute')`);
+    assert.equal(await lockOutOlder(database, steps.length), false);
+    await migrate(database);
+    await run('delete from sessions');
+    assert.equal(await lockOutOlder(database, steps.length), true);
+    await assert.rejects(migrate(database), { code: 'REFUSED' });
   });
 
   it('stay as they were when a step fails', async () => {

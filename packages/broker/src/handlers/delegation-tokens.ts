@@ -32,6 +32,7 @@ import {
   type RenewDelegationTokenRequest,
   type RenewDelegationTokenResponse,
 } from '@moldau/protocol/generated/renew-delegation-token.ts';
+import { expiryNow } from '@moldau/runtime';
 import { AclOperation, CLUSTER_NAME, ResourceType } from '../image/acl-binding.ts';
 import type { DelegationToken } from '../image/delegation-token.ts';
 import type { MetadataImage } from '../image/image.ts';
@@ -121,7 +122,7 @@ export const createDelegationToken = defineApi<CreateDelegationTokenRequest, Cre
       renewers: renewers.map(({ principalName }) => principalName),
     };
     const token = await changed(services, context, (image, nowMs) =>
-      createToken(image, asked, maxLifetimeMs, settings.tokens, nowMs),
+      createToken(image, asked, maxLifetimeMs, settings.tokens, nowMs, expiryNow(services.clock)),
     );
     if (typeof token === 'number') return refused(token, 0);
     return newCreateDelegationTokenResponse({

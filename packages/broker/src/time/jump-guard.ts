@@ -118,7 +118,10 @@ export class JumpGuard implements Clock {
   /** The clock stepped back by `backMs`, which undoes the newest jumps. */
   #cancel(backMs: number): void {
     if (this.#holds.length === 0) {
-      this.#logger.warn({ event: 'clock.jumped_back', backMs }, 'clock jumped back, data written now may expire early if the clock is wrong');
+      this.#logger.warn(
+        { event: 'clock.jumped_back', backMs },
+        'clock jumped back, data written now may expire early if the clock is wrong',
+      );
       return;
     }
     let leftMs = backMs;

@@ -63,5 +63,7 @@ test('storage is only reported as working if every broker was checked', () => {
   assert.deepEqual(verdicts(healthy), ['ok']);
   assert.deepEqual(verdicts({ ...healthy, logDirs: [logDir, { ...logDir, error: 56 }] }), ['failure']);
   assert.deepEqual(verdicts({ ...healthy, error: { code: 'TIMED_OUT', message: '' } }), ['failure']);
-  assert.deepEqual(verdicts({ ...healthy, error: { code: 'CLUSTER_AUTHORIZATION_FAILED', message: '' } }), ['skipped']);
+  assert.deepEqual(verdicts({ ...healthy, error: { code: 'CLUSTER_AUTHORIZATION_FAILED', message: '' } }), [
+    'skipped',
+  ]);
 });

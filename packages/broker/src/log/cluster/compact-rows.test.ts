@@ -7,9 +7,12 @@ import {
   COMPACTED,
   KeyedWriter,
   checkContent,
+  readContent,
   writeRandomly,
   type CompactedRun,
 } from '../compaction/compaction-fixture.ts';
+import { silentLogger } from '../../telemetry/logger.ts';
+import { JumpGuard } from '../../time/jump-guard.ts';
 import type { PartitionLog } from '../partition-log.ts';
 import { ClusterWorld, type ClusterProcess } from './shared-log-fixture.ts';
 
@@ -105,4 +108,33 @@ it('max.compaction.lag.ms counts where it is less than the time between snapshot
   for (const value of ['older', 'newer']) writer.write({ records: [['key', value]] });
   await world.settle(2500);
   assert.equal((await world.run(log.compact(world.scheduler.clock.now()))).compacted, true);
+});
+
+it('keeps a tombstone for delete.retention.ms of running time, whenever the clock jumps', async () => {
+  for (const jumpAtMs of [0, 10_000]) {
+    const world = new ClusterWorld({ compactMinBytes: 0, snapshotIntervalMs: 500 });
+    world.cleaner = { backoffMs: 1000 };
+    const { clock } = world.scheduler;
+    const guard = new JumpGuard(
+      clock,
+      { thresholdMs: 1000, delayMs: jumpAtMs === 0 ? 20_000 : 60_000 },
+      silentLogger(),
+    );
+    const process = world.start({}, guard);
+    const log = await process.lead(0, 0, {
+      ...COMPACTED,
+      deleteRetentionMs: 60_000,
+      maxCompactionLagMs: 100,
+    });
+    const writer = new KeyedWriter(log, process.witnesses[0]!);
+    writer.write({ records: [['key', null]] });
+    const keptAt: number[] = [];
+    for (let ms = 0; ms < 90_000; ms += 10_000) {
+      if (ms === jumpAtMs) clock.jump(8 * 86_400_000);
+      writer.write({ records: [['other', 'value']] });
+      await world.settle(10_000);
+      if ((await readContent(world, log)).records.some(({ key }) => key === 'key')) keptAt.push(ms + 10_000);
+    }
+    assert.ok(keptAt.includes(60_000) && !keptAt.includes(90_000), `jump at ${jumpAtMs}: kept at ${keptAt}`);
+  }
 });

@@ -35,21 +35,25 @@ export type Lifetimes = Pick<TokenSettings, 'maxLifetimeMs' | 'expiryMs'>;
 
 type TokenRequest = Pick<DelegationToken, 'id' | 'owner' | 'requester' | 'renewers'>;
 
-/** @param maxLifetimeMs 0 or less selects `delegation.token.max.lifetime.ms` */
+/**
+ * @param maxLifetimeMs 0 or less selects `delegation.token.max.lifetime.ms`
+ * @param expiryNowMs tokens that have expired by this time are removed (see `expiryNow`)
+ */
 export function createToken(
   image: MetadataImage,
   request: TokenRequest,
   maxLifetimeMs: number,
   lifetimes: Lifetimes,
   nowMs: number,
+  expiryNowMs: number = nowMs,
 ): TokenDecision {
   const all = [...image.delegationTokens.values()];
-  const valid = all.filter((token) => isValid(token, nowMs));
+  const valid = all.filter((token) => isValid(token, expiryNowMs));
   if (!fits(request, valid)) return { changes: [], answer: ErrorCode.POLICY_VIOLATION };
   const maxMs = later(nowMs, shorter(maxLifetimeMs, lifetimes.maxLifetimeMs));
   const expiresMs = Math.min(maxMs, later(nowMs, lifetimes.expiryMs));
   const token = { ...request, issuedMs: nowMs, expiresMs, maxMs };
-  const removed = all.filter((each) => !isValid(each, nowMs)).map(({ id }) => id);
+  const removed = all.filter((each) => !isValid(each, expiryNowMs)).map(({ id }) => id);
   return { changes: [{ kind: 'delegation-tokens-changed', added: [token], removed }], answer: token };
 }
 
