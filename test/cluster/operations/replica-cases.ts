@@ -19,7 +19,8 @@ async function createReplicated(broker: BrokerProcess): Promise<void> {
 async function replicaStates(broker: BrokerProcess): Promise<string> {
   await using kafka = connect({ brokers: broker.bootstrap.split(',') });
   const partitions: readonly PartitionState[] = (await kafka.admin.topics.describe('t')).partitions;
-  const states = partitions.map(({ replicas, isr }) => `${replicas.toSorted()}/${isr.toSorted()}`);
+  const sorted = (ids: readonly number[]): string => ids.toSorted((a, b) => a - b).join();
+  const states = partitions.map(({ replicas, isr }) => `${sorted(replicas)}/${sorted(isr)}`);
   return [...new Set(states)].join(' ');
 }
 
@@ -88,7 +89,11 @@ export const REPLICA_CASES: readonly OperationsCase[] = [
       const withLocal = async (data: string, work: (broker: BrokerProcess) => Promise<void>) => {
         const broker = new BrokerProcess(data, 0, ['--brokers', '3']);
         await broker.start();
-        await work(broker).finally(() => broker.stop());
+        try {
+          await work(broker);
+        } finally {
+          await broker.stop();
+        }
       };
       await withLocal(source, createReplicated);
       await migrate(source, deployment.url);

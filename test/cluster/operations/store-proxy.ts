@@ -28,7 +28,10 @@ export class StoreProxy implements Disposable {
       const upstream = request({ host: '127.0.0.1', port, path, method, headers }, (response) => {
         const status = response.statusCode!;
         const isLogRead = method === 'GET' && path.includes('/log/') && status < 300;
-        if (!isLogRead) return void response.pipe(outgoing.writeHead(status, response.headers));
+        if (!isLogRead) {
+          response.pipe(outgoing.writeHead(status, response.headers));
+          return;
+        }
         buffer(response).then(
           (stored) => {
             const body = this.tamper?.(stored) ?? stored;

@@ -135,6 +135,9 @@ it('keeps a tombstone for delete.retention.ms of running time, whenever the cloc
       await world.settle(10_000);
       if ((await readContent(world, log)).records.some(({ key }) => key === 'key')) keptAt.push(ms + 10_000);
     }
-    assert.ok(keptAt.includes(60_000) && !keptAt.includes(90_000), `jump at ${jumpAtMs}: kept at ${keptAt}`);
+    assert.ok(
+      keptAt.includes(60_000) && !keptAt.includes(90_000),
+      `jump at ${jumpAtMs}: kept at ${keptAt.join()}`,
+    );
   }
 });
