@@ -54,7 +54,7 @@ async function rollingUpgrade(deployment: Deployment): Promise<void> {
 
     // The new version writes while the old one is still a member, and the old one reads that.
     const newer = await deployment.startBroker('b');
-    const move = ['topics', 'reassign', 't:0', '--to', '1', '-b', newer.bootstrap];
+    const move = ['topics', 'reassign', 't:0', '--to', '1', '--yes', '-b', newer.bootstrap];
     assert.equal((await deployment.cli(...move)).status, 0);
     await deployment.produce(newer, 't', values.slice(1, 2));
     await newer.stop();
