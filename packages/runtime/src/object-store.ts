@@ -58,12 +58,13 @@ export class ObjectStoreError extends Error {
   }
 }
 
-const MAX_KEY_LENGTH = 900;
+const MAX_KEY_BYTES = 900;
 
-/** Parts of ASCII letters, digits, `-`, `_`, `.`, `=` and `+`, between single slashes: what every store takes. */
-const KEY = /^(?!\.{1,2}(?:\/|$))[\w.=+-]+(?:\/(?!\.{1,2}(?:\/|$))[\w.=+-]+)*$/;
+/** A control character, a backslash, or a segment that is empty, `.` or `..`. Stores and proxies alter those. */
+const INVALID_KEY = /[\p{Cc}\p{Cs}\\]|(?:^|\/)\.{0,2}(?:\/|$)/u;
 
-/** Keys are made by the program, so that a bad one is a mistake in it. */
+/** Asserts that every store accepts the key. A caller that builds a key from external data must check it first. */
 export function assertObjectKey(key: string): void {
-  assert(key.length <= MAX_KEY_LENGTH && KEY.test(key), `${JSON.stringify(key)} is no key for an object`);
+  const valid = Buffer.byteLength(key) <= MAX_KEY_BYTES && !INVALID_KEY.test(key);
+  assert(valid, `${JSON.stringify(key)} is no key for an object`);
 }

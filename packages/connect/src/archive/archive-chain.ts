@@ -1,96 +1,126 @@
-// Which offsets of a partition an archive has: a chain of small files, each made by the one worker that brought those offsets.
+// Records which offsets of a partition an archive has, as a chain of small commit files ("links").
 //
 //     _moldau/clicks/0/00000000000000000000.json   { next: 5000, files: [...] }
 //     _moldau/clicks/0/00000000000000005000.json   { next: 9300, files: [...] }
-//                      ^ where the one before it ends
+//                      ^ the `next` of the previous link
 //
-// A link is made when the content of its files has arrived under names that readers pass over; then the files get their real names. Whoever has the partition next gives
-// them their names, if the one who made the link did not come to it.
+// A worker uploads its files as drafts, which readers do not see. It then creates the link, which commits them, and
+// renames them. If it dies before the renames, the partition's next owner completes them.
 //
-// Must stay true: there is one link for each offset that ends another, and the store decides whose it is: a worker that was taken for dead and is not cannot bring the same
-// records again. That the newest link is older than ours is looked at before: old links are removed.
+// Invariants: the store lets only one worker create a link, so a zombie worker cannot publish the same records
+// again. Old links are deleted, so a worker also checks that no newer link exists.
 
 import type { TopicPartition } from '@moldau/client';
-import { ReadAgain } from '../connector.ts';
+import { ConnectorFailure, ReadAgain } from '../connector.ts';
 import type { FileStore } from './file-store.ts';
 
-interface Link {
-  /** Behind the last offset that the archive has. */
-  readonly next: number;
-  /** Who made it. */
-  readonly by: string;
-  readonly files: readonly { readonly from: string; readonly to: string }[];
+/** An uploaded file and its final path. */
+export interface Draft {
+  readonly from: string;
+  readonly to: string;
 }
 
-/** Links that stay. */
-const KEPT = 20;
+interface Link {
+  /** The offset after the last record in the archive. */
+  readonly next: number;
+  /** Identifies the attempt that created the link. */
+  readonly by: string;
+  readonly files: readonly Draft[];
+}
+
+const RETAINED_LINKS = 20;
 const LINK = /^(\d{20})\.json$/;
 
 export class ArchiveChain {
   readonly #store: FileStore;
-  readonly #folder: string;
+  readonly #directory: string;
   #position = 0;
 
   constructor(store: FileStore, { topic, partition }: TopicPartition) {
     this.#store = store;
-    this.#folder = `_moldau/${topic}/${partition}`;
+    this.#directory = `_moldau/${topic}/${partition}`;
   }
 
-  /** Behind the last offset that the archive has; 0: it has none. */
+  /** The offset after the last record in the archive, or 0 if it has none. */
   get position(): number {
     return this.#position;
   }
 
-  /** Finds the end of the chain, and finishes what its maker did not. */
+  /** Finds the newest link and completes its renames. */
   async open(): Promise<void> {
-    const names = await this.#store.list(this.#folder);
-    const newest = newestOf(names);
+    const newest = newestLink(await this.#store.list(this.#directory));
     if (newest === undefined) return;
     const link = await this.#read(newest);
-    await this.#name(link);
+    await this.#store.sync?.(`${this.#directory}/${newest}`);
+    // A listing is not atomic. Only one that starts after the link exists is sure to show its drafts.
+    const names = await this.#store.list(this.#directory);
+    await this.#rename(link, names);
     this.#position = link.next;
     await this.#clean(names, newest);
   }
 
-  /** Where a file lies before it has its name. */
+  /** Returns the path at which a file is uploaded. */
   draft(id: string, number: number): string {
-    return `${this.#folder}/${offsetName(this.#position)}-${id}-${number}`;
+    return `${this.#directory}/${offsetName(this.#position)}-${id}-${number}`;
   }
 
-  /** These files, which have arrived as drafts, are the archive's up to `next`. Called again after a failure with the same `id` it goes on. */
-  async add(id: string, next: number, files: Link['files']): Promise<void> {
+  /**
+   * Commits uploaded drafts as the records up to `next`, and renames them. After a failure, call it again with the
+   * same arguments.
+   *
+   * @throws ReadAgain if another worker has committed these offsets
+   */
+  async add(id: string, next: number, files: readonly Draft[]): Promise<void> {
     const name = `${offsetName(this.#position)}.json`;
-    const names = await this.#store.list(this.#folder);
-    const newest = newestOf(names);
-    if (newest !== undefined && newest > name) throw new ReadAgain('another worker has gone on with it');
+    const names = await this.#store.list(this.#directory);
+    const newest = newestLink(names);
+    if (newest !== undefined && newest > name)
+      throw new ReadAgain('another worker has written later records');
     const link: Link = { next, by: id, files };
-    if (!(await this.#store.claim(`${this.#folder}/${name}`, Buffer.from(JSON.stringify(link))))) {
-      const there = await this.#read(name);
-      if (there.by !== id) throw new ReadAgain('another worker has brought these records');
+    const missing = files.find((file) => !this.#isListed(file, names));
+    if (newest !== name && missing !== undefined)
+      throw new ReadAgain(`the draft ${missing.from} has disappeared`);
+    if (!(await this.#store.claim(`${this.#directory}/${name}`, Buffer.from(JSON.stringify(link))))) {
+      const existing = await this.#read(name);
+      if (existing.by !== id) throw new ReadAgain('another worker has written these records');
     }
-    await this.#name(link);
-    this.#position = next;
+    // The store also makes a rename durable that took effect in a failed attempt, so none is skipped here.
+    for (const { from, to } of files) await this.#store.move(from, to);
     await this.#clean(names, name);
+    this.#position = next;
   }
 
   async #read(name: string): Promise<Link> {
-    return JSON.parse(Buffer.from(await this.#store.read(`${this.#folder}/${name}`)).toString()) as Link;
+    const path = `${this.#directory}/${name}`;
+    const text = Buffer.from(await this.#store.read(path)).toString();
+    try {
+      return JSON.parse(text) as Link;
+    } catch (cause) {
+      throw new ConnectorFailure(`The archive's commit file ${path} is corrupt. Restore it.`, { cause });
+    }
   }
 
-  async #name(link: Link): Promise<void> {
-    for (const { from, to } of link.files) await this.#store.move(from, to);
+  /** A file without a draft has been published. Its readers may have moved or deleted it since. */
+  async #rename(link: Link, names: readonly string[]): Promise<void> {
+    for (const file of link.files)
+      if (this.#isListed(file, names)) await this.#store.move(file.from, file.to);
+      else await this.#store.sync?.(file.to);
   }
 
-  /** Old links, and drafts of those who lost. Not drafts of this position: somebody may be about to use them. */
+  #isListed({ from }: Draft, names: readonly string[]): boolean {
+    return names.includes(from.slice(this.#directory.length + 1));
+  }
+
+  /** Removes old links and abandoned drafts. Drafts of the newest position may still be in use. */
   async #clean(names: readonly string[], newest: string): Promise<void> {
     const links = names.filter((name) => LINK.test(name)).sort();
     const drafts = names.filter((name) => !LINK.test(name) && name < newest.slice(0, 20));
-    const old = [...links.slice(0, -KEPT), ...drafts];
-    if (old.length > 0) await this.#store.remove(old.map((name) => `${this.#folder}/${name}`));
+    const old = [...links.slice(0, -RETAINED_LINKS), ...drafts];
+    if (old.length > 0) await this.#store.remove(old.map((name) => `${this.#directory}/${name}`));
   }
 }
 
-function newestOf(names: readonly string[]): string | undefined {
+function newestLink(names: readonly string[]): string | undefined {
   return names
     .filter((name) => LINK.test(name))
     .sort()

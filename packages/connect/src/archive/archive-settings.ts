@@ -1,165 +1,242 @@
-// What all sinks that keep files can be told, by the names that Kafka Connect's HDFS and S3 sinks have.
+// The configs that the files, S3 and HDFS sinks share. The names are those of Confluent's S3 and HDFS sinks. A
+// connector that is configured with one of Confluent's class names also gets that connector's defaults.
+//
+// Invariants: a config is applied, rejected, or reported as having no effect.
 
-import type { Random } from '@moldau/runtime';
-import { choice, flag, list, optional, text, whole, type SettingsOf } from '../settings/setting.ts';
-import type { SinkRecord } from '../connector.ts';
 import { type GivenSettings, settingText } from '../settings/check-settings.ts';
-import { DAILY, foldersByField, foldersByTime, HOURLY, patternProblem, timeOf } from './archive-folders.ts';
-import { type Column, parseColumns } from './columns.ts';
-import type { ArchiveOptions } from './archive-writer.ts';
-import type { FileFormat } from './file-format.ts';
-import { csv, jsonLines } from './line-format.ts';
-import { formatBySchema } from './schema-columns.ts';
+import { anyText, choice, flag, list, optional, text, whole, type SettingsOf } from '../settings/setting.ts';
+import { COLUMN_TYPES, parseColumns } from './columns.ts';
+import { HOURLY, patternProblem, TimeZone } from './partitioner.ts';
 
-const FORMATS = ['json', 'csv', 'parquet', 'avro'] as const;
-const PARTITIONERS = ['none', 'hourly', 'daily', 'time', 'field'] as const;
+const PARTITIONER = 'io.confluent.connect.storage.partitioner.';
+const EXTRACTORS = ['Wallclock', 'Record', 'RecordField'] as const;
+
+const FORMAT_CLASSES = {
+  'io.confluent.connect.s3.format.json.JsonFormat': 'json',
+  'io.confluent.connect.s3.format.parquet.ParquetFormat': 'parquet',
+  'io.confluent.connect.s3.format.avro.AvroFormat': 'avro',
+  'io.confluent.connect.s3.format.bytearray.ByteArrayFormat': 'bytes',
+  'io.confluent.connect.hdfs.json.JsonFormat': 'json',
+  'io.confluent.connect.hdfs.parquet.ParquetFormat': 'parquet',
+  'io.confluent.connect.hdfs.avro.AvroFormat': 'avro',
+  'io.confluent.connect.hdfs.string.StringFormat': 'text',
+  'io.confluent.connect.hdfs3.json.JsonFormat': 'json',
+  'io.confluent.connect.hdfs3.parquet.ParquetFormat': 'parquet',
+  'io.confluent.connect.hdfs3.avro.AvroFormat': 'avro',
+  'io.confluent.connect.hdfs3.string.StringFormat': 'text',
+} as const;
 
 export const ARCHIVE_SETTINGS = {
-  'format.class': choice('what files are; all but JSON lines have columns', FORMATS, {
+  'format.class': choice('the file format', ['json', 'csv', 'parquet', 'avro', 'text', 'bytes'], {
     default: 'json',
-    others: {
-      'io.confluent.connect.hdfs.json.JsonFormat': 'json',
-      'io.confluent.connect.s3.format.json.JsonFormat': 'json',
-      'io.confluent.connect.hdfs.parquet.ParquetFormat': 'parquet',
-      'io.confluent.connect.s3.format.parquet.ParquetFormat': 'parquet',
-      'io.confluent.connect.hdfs.avro.AvroFormat': 'avro',
-      'io.confluent.connect.s3.format.avro.AvroFormat': 'avro',
-    },
+    others: FORMAT_CLASSES,
   }),
   columns: optional(
     list(
-      'fields of the values that files have, without it all that their schema names; with their types: page, amount:long, at:timestamp; there are string, long, double, boolean and timestamp. @key, @offset and @timestamp are of the record',
+      `the fields to write, such as page, amount:long, @offset:long. The types are ${COLUMN_TYPES}. Default: all fields of the value's schema`,
     ),
   ),
-  gzip: flag('whether JSON lines and CSV are compressed; the others always are', { default: false }),
+  gzip: flag('compress JSON, CSV, text and bytes files', { default: false }),
+  'avro.codec': choice('the compression of Avro files', ['null', 'deflate', 'snappy', 'zstandard'], {
+    default: 'deflate',
+  }),
+  'parquet.codec': choice('the compression of Parquet files', ['none', 'snappy', 'gzip', 'brotli', 'zstd'], {
+    default: 'snappy',
+    others: { uncompressed: 'none' },
+  }),
+  'json.decimal.format': choice('how JSON files hold decimals', ['NUMERIC', 'BASE64'], {
+    default: 'NUMERIC',
+  }),
+  'format.bytearray.extension': anyText('the extension of bytes files', { default: '.bin' }),
+  'format.bytearray.separator': optional(
+    anyText(String.raw`what follows each record in bytes files; \n and \r are escapes. Default: \n`),
+  ),
+  'schema.compatibility': choice(
+    'write a record with the newest (BACKWARD, FULL) or oldest (FORWARD) version of its schema, if that loses no value',
+    ['NONE', 'BACKWARD', 'FORWARD', 'FULL'],
+    { default: 'NONE' },
+  ),
   'behavior.on.null.values': choice(
-    'what a null value is: a line of JSON (in files with columns a refusal), nothing, or always a refusal',
+    'write a null value (a record error in formats with columns), ignore it, or treat it as a record error',
     ['write', 'ignore', 'fail'],
     { default: 'write' },
   ),
-  'flush.size': whole('records after which a file ends', { default: 100_000, min: 1 }),
-  'flush.bytes': whole('bytes after which a file ends', { default: 134_217_728, min: 1 }),
+  'flush.size': whole("number of records after which a partition's files are published", {
+    default: 100_000,
+    min: 1,
+  }),
+  'flush.bytes': whole('file size at which the files are published, in bytes', {
+    default: 134_217_728,
+    min: 1,
+  }),
   'rotate.interval.ms': optional(
-    whole('ms after its first record after which a file ends; -1: whenever; without it 60000', { min: -1 }),
+    whole(
+      'publish files this long after their first record; -1: never. Default: 60000, unless a schedule is set',
+      {
+        min: -1,
+      },
+    ),
   ),
   'rotate.schedule.interval.ms': optional(
-    whole('the same, as others have it; the shorter of both counts', { min: -1 }),
+    whole('publish files at each multiple of this interval after midnight in timezone; -1: never', {
+      min: -1,
+    }),
   ),
-  'partitioner.class': choice('folders: none, by hour, by day, by path.format, by a field', PARTITIONERS, {
-    default: 'none',
-    others: {
-      'io.confluent.connect.storage.partitioner.DefaultPartitioner': 'none',
-      'io.confluent.connect.storage.partitioner.HourlyPartitioner': 'hourly',
-      'io.confluent.connect.storage.partitioner.DailyPartitioner': 'daily',
-      'io.confluent.connect.storage.partitioner.TimeBasedPartitioner': 'time',
-      'io.confluent.connect.storage.partitioner.FieldPartitioner': 'field',
+  'partitioner.class': choice(
+    'the subdirectories: none, partition=N, by hour, by day, by path.format, or by fields',
+    ['none', 'partition', 'hourly', 'daily', 'time', 'field'],
+    {
+      default: 'none',
+      others: {
+        [`${PARTITIONER}DefaultPartitioner`]: 'partition',
+        [`${PARTITIONER}HourlyPartitioner`]: 'hourly',
+        [`${PARTITIONER}DailyPartitioner`]: 'daily',
+        [`${PARTITIONER}TimeBasedPartitioner`]: 'time',
+        [`${PARTITIONER}FieldPartitioner`]: 'field',
+        'io.confluent.connect.hdfs.partitioner.DefaultPartitioner': 'partition',
+        'io.confluent.connect.hdfs.partitioner.HourlyPartitioner': 'hourly',
+        'io.confluent.connect.hdfs.partitioner.DailyPartitioner': 'daily',
+        'io.confluent.connect.hdfs.partitioner.TimeBasedPartitioner': 'time',
+        'io.confluent.connect.hdfs.partitioner.FieldPartitioner': 'field',
+      },
     },
+  ),
+  'path.format': optional(text(`the Joda-Time pattern of the time partitioner. Default: ${HOURLY}`)),
+  'partition.duration.ms': optional(
+    whole('the time partitioner rounds the local time down to a multiple of this', { min: -1 }),
+  ),
+  timezone: text('the time zone of directories and of the rotation schedule', { default: 'UTC' }),
+  locale: text('the language of month and day names in path.format; only English has names', {
+    default: 'en',
   }),
-  'path.format': text('folders by time', { default: HOURLY }),
-  timezone: text('whose hours and days they are', { default: 'UTC' }),
-  'timestamp.field': optional(text("the field with the time; without it the record's own time")),
-  'partition.field.name': optional(text('the field that names the folder')),
+  'timestamp.extractor': optional(
+    choice(
+      'the source of the time. Default: RecordField if timestamp.field is set, else Record',
+      EXTRACTORS,
+      {
+        others: Object.fromEntries(
+          EXTRACTORS.map((name) => [`${PARTITIONER}TimeBasedPartitioner$${name}TimestampExtractor`, name]),
+        ),
+      },
+    ),
+  ),
+  'timestamp.field': optional(text('the field that RecordField reads. Default: timestamp')),
+  'partition.field.name': optional(list('the fields of the field partitioner, one directory level each')),
+  'file.delim': text('the separator within file names', { default: '+' }),
+  'directory.delim': choice('the separator of directories', ['/'], { default: '/' }),
+  'filename.offset.zero.pad.width': whole('the minimum number of digits of an offset in a file name', {
+    default: 10,
+    max: 20,
+  }),
+  'file.conventions': choice(
+    'whose file names, JSON encoding of times, and meaning of rotate.interval.ms to use',
+    ['moldau', 'confluent-s3', 'confluent-hdfs'],
+    { default: 'moldau' },
+  ),
+  'retry.backoff.ms': whole('the delay before the first retry', { default: 100, min: 1 }),
 };
 
-export const ARCHIVE_WITHOUT_EFFECT: Readonly<Record<string, string>> = {
-  locale: 'folders have numbers alone',
-  'timestamp.extractor': 'timestamp.field says where the time is',
-  'partition.duration.ms': 'path.format says how long a folder is',
-  'hadoop.conf.dir': 'nothing of Hadoop is needed here',
-  'storage.class': 'the connector says where files go',
+export type ArchiveSettings = SettingsOf<typeof ARCHIVE_SETTINGS>;
+
+/** The documented defaults of Confluent's storage connectors, where ours differ. */
+const CONFLUENT_DEFAULTS = {
+  'partitioner.class': 'partition',
+  'timestamp.extractor': 'Wallclock',
+  'behavior.on.null.values': 'fail',
+  'rotate.interval.ms': '-1',
+  'avro.codec': 'null',
+  'json.decimal.format': 'BASE64',
+  'retry.backoff.ms': '5000',
 };
 
-type ArchiveSettings = SettingsOf<typeof ARCHIVE_SETTINGS>;
-
-/** Whether the values will be plain JSON, of which nobody says what it looks like. */
-function isPlainJson(given: GivenSettings): boolean {
-  const converter = settingText(given['value.converter'] ?? 'json') ?? '';
-  const envelope = given['value.converter.schemas.enable'] ?? converter !== 'json';
-  return /(?:^json|\.JsonConverter)$/.test(converter) && settingText(envelope) !== 'true';
+function archiveDefaults(given: GivenSettings): GivenSettings {
+  const name = settingText(given['connector.class']) ?? '';
+  if (name.endsWith('S3SinkConnector')) return { ...CONFLUENT_DEFAULTS, 'file.conventions': 'confluent-s3' };
+  if (!/Hdfs3?SinkConnector$/.test(name)) return {};
+  return { ...CONFLUENT_DEFAULTS, 'file.conventions': 'confluent-hdfs', 'format.class': 'avro' };
 }
 
-/** `given`: as somebody wrote them, with those of converters. */
-export function archiveProblems(settings: ArchiveSettings, given: GivenSettings): readonly string[] {
+const ARCHIVE_WITHOUT_EFFECT = {
+  'storage.class': 'connector.class determines the storage',
+  'schema.generator.class': 'Hive tables are not created',
+  'schemas.cache.config': 'the schema cache has a fixed size',
+  'schema.cache.size': 'the schema cache has a fixed size',
+  'connect.meta.data': 'Avro files use logical types instead of Connect metadata',
+  'enhanced.avro.schema.support': 'enums are written as strings, and namespaces are kept',
+  'shutdown.timeout.ms': "the client's close timeout limits the shutdown",
+};
+
+/** The parts of a sink definition that the files, S3 and HDFS sinks share. */
+export const ARCHIVE_SINK = {
+  knowsOffsets: true,
+  withoutEffect: ARCHIVE_WITHOUT_EFFECT,
+  defaults: archiveDefaults,
+  check: archiveProblems,
+  warnings: archiveWarnings,
+  retryPolicy: (settings: ArchiveSettings) => ({ initialBackoffMs: settings['retry.backoff.ms'] }),
+  batchSize: (settings: ArchiveSettings) => Math.min(1000, settings['flush.size']),
+};
+
+/** True if the values will be JSON without a schema. */
+function isSchemalessJson(given: GivenSettings): boolean {
+  const converter = settingText(given['value.converter'] ?? 'json') ?? '';
+  const envelope = given['value.converter.schemas.enable'] ?? converter !== 'json';
+  return /(?:^json|\.JsonConverter)$/.test(converter) && settingText(envelope)?.toLowerCase() !== 'true';
+}
+
+function hasColumns(format: ArchiveSettings['format.class']): boolean {
+  return format === 'csv' || format === 'parquet' || format === 'avro';
+}
+
+/** @param given the raw config, which includes that of the converters */
+function archiveProblems(settings: ArchiveSettings, given: GivenSettings): readonly string[] {
   const problems: string[] = [];
-  const { columns } = settings;
-  if (settings['format.class'] !== 'json' && columns === undefined && isPlainJson(given))
+  const { columns, 'format.class': format, 'partitioner.class': partitioner } = settings;
+  if (hasColumns(format) && columns === undefined && isSchemalessJson(given))
     problems.push(
       '"columns" is missing, and the values have no schema that would name them. For example: page, amount:long, at:timestamp.',
     );
-  const parsed = parseColumns(columns ?? []);
-  if (typeof parsed === 'string') problems.push(`"columns": ${parsed}.`);
-  if (settings['partitioner.class'] === 'field' && settings['partition.field.name'] === undefined)
+  if (columns !== undefined && (format === 'text' || format === 'bytes'))
+    problems.push(`"columns" cannot be used with the format ${format}.`);
+  if (
+    format === 'bytes' &&
+    !/(?:^bytes|\.ByteArrayConverter)$/.test(settingText(given['value.converter']) ?? '')
+  )
+    problems.push('the format bytes needs "value.converter": bytes (the ByteArrayConverter).');
+  const table = parseColumns(columns ?? []);
+  if (typeof table === 'string') problems.push(`"columns": ${table}.`);
+  if (partitioner === 'field' && settings['partition.field.name'] === undefined)
     problems.push('"partition.field.name" is missing: "partitioner.class" is field.');
-  const pattern = patternProblem(settings['path.format']);
-  if (pattern !== undefined) problems.push(`"path.format": ${pattern}.`);
+  const pattern = patternProblem(settings['path.format'] ?? HOURLY, settings.locale);
+  if (partitioner === 'time' && pattern !== undefined) problems.push(`"path.format": ${pattern}.`);
   if (!isTimeZone(settings.timezone))
     problems.push(`"timezone" is "${settings.timezone}"; it has to be a name such as Asia/Seoul, or UTC.`);
+  for (const name of ['file.delim', 'format.bytearray.extension'] as const)
+    if (/[/\\\p{Cc}]/u.test(settings[name]))
+      problems.push(`"${name}" must not contain a slash or a control character.`);
+  if (/\d/.test(settings['file.delim'])) problems.push('"file.delim" must not contain a digit.');
   return problems;
 }
 
-/** What the settings say of the writer. */
-export async function archivePlan(
-  settings: ArchiveSettings,
-  random: Random,
-): Promise<Pick<ArchiveOptions, 'formatOf' | 'folderOf' | 'nulls' | 'limits'>> {
-  return {
-    formatOf: await formatOf(settings, random),
-    folderOf: folderOf(settings),
-    nulls: settings['behavior.on.null.values'],
-    limits: {
-      records: settings['flush.size'],
-      bytes: settings['flush.bytes'],
-      time: timeLimit([settings['rotate.interval.ms'], settings['rotate.schedule.interval.ms']]),
-    },
-  };
-}
-
-function timeLimit(told: readonly (number | undefined)[]): number {
-  const given = told.filter((each) => each !== undefined);
-  return given.length === 0 ? 60_000 : Math.min(...given.map((each) => (each > 0 ? each : Infinity)));
-}
-
-async function formatOf(
-  settings: ArchiveSettings,
-  random: Random,
-): Promise<(record: SinkRecord) => FileFormat> {
-  const format = await formatWith(settings, random);
-  const { columns } = settings;
-  if (columns === undefined && settings['format.class'] !== 'json') return formatBySchema(format);
-  const always = format(parseColumns(columns ?? []) as readonly Column[]);
-  return () => always;
-}
-
-/** Libraries are loaded where they are needed. */
-async function formatWith(
-  { gzip, 'format.class': name }: ArchiveSettings,
-  random: Random,
-): Promise<(columns: readonly Column[]) => FileFormat> {
-  switch (name) {
-    case 'csv':
-      return (columns) => csv(columns, gzip);
-    case 'parquet':
-      return (await import('./parquet-format.ts')).parquet;
-    case 'avro': {
-      const { avro } = await import('./avro-format.ts');
-      return (columns) => avro(columns, (count) => random.bytes(count));
-    }
-    default:
-      return () => jsonLines(gzip);
-  }
-}
-
-function folderOf(settings: ArchiveSettings): (record: SinkRecord) => string {
-  const by = settings['partitioner.class'];
-  if (by === 'none') return () => '';
-  if (by === 'field') return foldersByField(settings['partition.field.name']!);
-  const pattern = by === 'hourly' ? HOURLY : by === 'daily' ? DAILY : settings['path.format'];
-  return foldersByTime(pattern, settings.timezone, timeOf(settings['timestamp.field']));
+function archiveWarnings(settings: ArchiveSettings): readonly string[] {
+  const { 'partitioner.class': partitioner, 'format.class': format } = settings;
+  const byTime = partitioner === 'time' || partitioner === 'hourly' || partitioner === 'daily';
+  const readsField = byTime && (settings['timestamp.extractor'] ?? 'RecordField') === 'RecordField';
+  const conditions = [
+    ['partition.field.name', partitioner === 'field', 'the field partitioner'],
+    ['path.format', partitioner === 'time', 'the time partitioner (TimeBasedPartitioner)'],
+    ['partition.duration.ms', partitioner === 'time', 'the time partitioner (TimeBasedPartitioner)'],
+    ['timestamp.field', readsField, 'a time partitioner with "timestamp.extractor": RecordField'],
+    ['gzip', format !== 'parquet' && format !== 'avro', 'a line format. Use "parquet.codec" or "avro.codec"'],
+  ] as const;
+  return conditions
+    .filter(([name, applies]) => !applies && settings[name] !== undefined && settings[name] !== false)
+    .map(([name, , needs]) => `"${name}" has no effect: it needs ${needs}.`);
 }
 
 function isTimeZone(name: string): boolean {
   try {
-    return new Intl.DateTimeFormat('en', { timeZone: name }) instanceof Intl.DateTimeFormat;
+    return new TimeZone(name) instanceof TimeZone;
   } catch {
     return false;
   }

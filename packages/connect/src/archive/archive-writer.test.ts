@@ -8,11 +8,12 @@ import { ReadAgain, type SinkRecord } from '../connector.ts';
 import { Archive, type ArchiveTargetOptions } from './archive.ts';
 import type { ArchiveWriter } from './archive-writer.ts';
 import { FolderStore } from './folder-store.ts';
+import type { FileEncoder } from './file-format.ts';
 import type { FileStore } from './file-store.ts';
 import { jsonLines } from './line-format.ts';
 
 const clock = new SimulatedClock();
-const LINES = jsonLines(false);
+const LINES = jsonLines({ extension: '.jsonl' });
 let ids = 0;
 
 function archive(disk: Disk, options: Partial<ArchiveTargetOptions> = {}): Archive {
@@ -23,9 +24,11 @@ function archive(disk: Disk, options: Partial<ArchiveTargetOptions> = {}): Archi
     clock,
     formatOf: () => LINES,
     newId: () => `w${ids++}`,
-    folderOf: ({ offset }) => (offset % 2 === 0 ? 'even' : 'odd'),
+    fileName: (_, first, last) =>
+      `clicks+0+${[first, last].map((n) => String(n).padStart(10, '0')).join('+')}`,
+    partitioner: ({ offset }) => (offset % 2 === 0 ? 'even' : 'odd'),
     nulls: 'write',
-    limits: { records: 10, bytes: 1e9, time: 60_000 },
+    rotation: { records: 10, bytes: 1e9, ageMs: 60_000 },
     ...options,
   });
 }
@@ -189,7 +192,7 @@ void test('reads again when somebody has removed a growing file', async () => {
 
 void test('records with other columns go to a file of their own', async () => {
   const disk = new SimulatedDisk();
-  const formats = [jsonLines(false), jsonLines(false)];
+  const formats = [jsonLines({ extension: '.jsonl' }), jsonLines({ extension: '.jsonl' })];
   const writer = await worker(disk, {
     formatOf: ({ offset }) => formats[offset >= 4 ? 1 : 0]!,
   });
@@ -210,7 +213,7 @@ void test('a null value is a line, nothing, or refused', async () => {
     ['fail', '1\n', [0]],
   ] as const) {
     const disk = new SimulatedDisk();
-    const writer = await worker(disk, { nulls, folderOf: () => '' });
+    const writer = await worker(disk, { nulls, partitioner: () => '' });
     const said: number[] = [];
     const [first, second] = records(0, 2);
     const refuse = ({ offset }: SinkRecord): void => void said.push(offset);
@@ -221,4 +224,69 @@ void test('a null value is a line, nothing, or refused', async () => {
     assert.equal(Buffer.from(await store.read(`clicks/${name}`)).toString(), lines);
     assert.deepEqual(said, refused);
   }
+});
+
+void test('a file has exactly flush.size records, whatever the batches are', async () => {
+  const disk = new SimulatedDisk();
+  const writer = await worker(disk);
+  await writer.take(records(0, 7), 7, never);
+  await writer.take(records(7, 14), 14, never);
+  assert.equal(await writer.settle(false), 10);
+  assert.deepEqual(await seen(disk), FIRST_TEN);
+});
+
+void test('rotates by record time, and at the scheduled wall-clock time', async () => {
+  const disk = new SimulatedDisk();
+  const span = { ms: 3000, extract: ({ offset }: SinkRecord) => offset * 1000 };
+  const rotation = { records: 100, bytes: 1e9, ageMs: Infinity, span, schedule: (now: number) => now + 500 };
+  const writer = await worker(disk, { rotation });
+  await writer.take(records(0, 8), 8, never);
+  assert.equal(await writer.settle(false), 6);
+  clock.advance(500);
+  assert.equal(await writer.settle(false), 8);
+});
+
+void test('a partition opens after a reader has removed the published files and their directories', async () => {
+  const disk = new SimulatedDisk();
+  const store = new FolderStore(disk, '/archive');
+  const first = await worker(disk, { store: () => store });
+  await first.take(records(0, 10), 10, never);
+  await first.settle(false);
+  await disk.removeTree('/archive/clicks');
+  const second = await worker(disk, { store: () => store });
+  await second.take(records(10, 20), 20, never);
+  assert.equal(await second.settle(false), 20);
+});
+
+void test('rejects a record whose path is too long or reserved, and keeps a routed topic in the archive', async () => {
+  const disk = new SimulatedDisk();
+  const directories = ['é'.repeat(128), Array(5).fill('x'.repeat(200)).join('/')];
+  const writer = await worker(disk, { partitioner: ({ offset }) => directories[offset] ?? '' });
+  const topics = ['clicks', 'clicks', '_moldau', '..', '../../etc'];
+  const rejected: number[] = [];
+  const routed = records(0, 5).map((record) => ({ ...record, topic: topics[record.offset]! }));
+  await writer.take(routed, 5, ({ offset }) => void rejected.push(offset));
+  assert.equal(await writer.settle(true), 5);
+  assert.deepEqual(rejected, [0, 1, 2]);
+  const names = (await disk.list('/archive')).map(({ name }) => name);
+  assert.deepEqual(names.sort(), ['%2E.', '..%2F..%2Fetc', '_moldau']);
+});
+
+void test('writes buffered records to the disk when they exceed the memory budget', async () => {
+  let peak = 0;
+  const begin = (): FileEncoder => ({
+    memory: 0,
+    encoded: 0,
+    add(this: { memory: number }) {
+      peak = Math.max(peak, (this.memory += 10 * 2 ** 20));
+    },
+    drain(this: { memory: number }, mode) {
+      if (mode !== 'ready') this.memory = 0;
+      return new Uint8Array(1);
+    },
+  });
+  const format = { extension: '', begin };
+  const writer = await worker(new SimulatedDisk(), { formatOf: () => format, partitioner: () => '' });
+  await writer.take(records(0, 9), 9, never);
+  assert.equal(peak, 40 * 2 ** 20);
 });

@@ -1,69 +1,105 @@
-// The records of one partition on their way into an archive.
+// Writes the records of one partition to an archive.
 //
-//     take ──> a growing file for each folder ──due──> ended ──> uploaded as drafts ──> ArchiveChain.add ──> named: readers see them
+//     take ──> one growing file per directory and schema ──due──> sealed: complete, synced, verified
+//     settle ──> uploaded as drafts ──> ArchiveChain.add ──> renamed: visible to readers
 //
-// All files of a partition end together, so that the archive has all offsets up to one and none behind it. Must stay true: `settle` can be called again after any failure,
-// and goes on where it was.
+// Invariants:
+// - All files of a partition are sealed together, so the archive has every offset up to a point and none after it.
+// - Only sealed files are published. They never change, so a failed upload or rename is retried in place.
+// - After any other failure the writer is unusable, and the records must be read again.
 
 import type { TopicPartition } from '@moldau/client';
-import type { Clock, Disk } from '@moldau/runtime';
-import { ConnectorFailure, type PartitionWriter, type Refuse, type SinkRecord } from '../connector.ts';
-import { ArchiveChain } from './archive-chain.ts';
+import { type Clock, type Disk, DiskError } from '@moldau/runtime';
+import { type PartitionWriter, ReadAgain, type Refuse, type SinkRecord } from '../connector.ts';
+import { DataError, describeValue } from '../data/data-error.ts';
+import { ArchiveChain, type Draft } from './archive-chain.ts';
 import type { FileFormat } from './file-format.ts';
-import type { FileStore } from './file-store.ts';
+import { classify, type FileStore, IncompleteFile, rethrowClassified } from './file-store.ts';
 import { GrowingFile } from './growing-file.ts';
+import {
+  escapeSegment,
+  MAX_SEGMENT_BYTES,
+  type Partitioner,
+  type TimestampExtractor,
+} from './partitioner.ts';
+
+/** When the open files of a partition are sealed. */
+export interface Rotation {
+  readonly records: number;
+  /** Size of any one file, in bytes. */
+  readonly bytes: number;
+  /** Time since the first record was added, in ms. */
+  readonly ageMs: number;
+  /** Returns the wall-clock time at which files that are opened at `now` are due. */
+  readonly schedule?: ((now: number) => number) | undefined;
+  /** Seals files before a record whose time is at least `ms` after that of the first record. */
+  readonly span?: { readonly ms: number; readonly extract: TimestampExtractor } | undefined;
+}
 
 export interface ArchiveOptions {
   readonly store: FileStore;
-  /** This machine's, for growing files. */
+  /** The local disk, which has the staging directory. */
   readonly disk: Disk;
-  /** A folder for them. */
   readonly staging: string;
   readonly clock: Clock;
-  /** @throws when there is none for the record */
+  /** @throws DataError if no file can hold the record */
   readonly formatOf: (record: SinkRecord) => FileFormat;
   readonly nulls: 'write' | 'ignore' | 'fail';
-  /** Unique to each call. */
+  /** Returns a globally unique id. */
   readonly newId: () => string;
-  /** The folder of a record below that of its topic; '' for none. */
-  readonly folderOf: (record: SinkRecord) => string;
-  /** When files end. */
-  readonly limits: {
-    readonly records: number;
-    readonly bytes: number;
-    /** ms after the first record. */
-    readonly time: number;
-  };
+  readonly partitioner: Partitioner;
+  /** Returns a file name without its extension, from the offsets of the file's first and last record. */
+  readonly fileName: (partition: TopicPartition, first: number, last: number) => string;
+  readonly rotation: Rotation;
+  /** Returns how much heap this writer may use, in bytes. */
+  readonly memoryLimit: () => number;
 }
 
-/** Folders that one partition writes to at the same time. */
-const MAX_FOLDERS = 200;
+/** Complete files that are published together. */
+interface SealedFiles {
+  readonly id: string;
+  /** The offset after their last record. */
+  readonly next: number;
+  readonly files: readonly GrowingFile[];
+  /** The files that have been uploaded so far. */
+  readonly drafts: Draft[];
+}
+
+const MAX_OPEN_FILES = 200;
+/** An S3 key has at most 1,024 bytes, and `topics.dir` needs some of them. */
+const MAX_PATH_BYTES = 900;
+/** The widest offset that a file name can have. */
+const MAX_OFFSET = Number.MAX_SAFE_INTEGER;
 
 export class ArchiveWriter implements PartitionWriter {
   readonly #options: ArchiveOptions;
   readonly #partition: TopicPartition;
   readonly #chain: ArchiveChain;
-  readonly #growing = new Map<string, GrowingFile>();
-  /** Names what belongs together since files last ended. */
-  #id: string;
+  /** Open files, and the same files by directory. */
+  #files: GrowingFile[] = [];
+  readonly #byDirectory = new Map<string, GrowingFile[]>();
+  readonly #sealed: SealedFiles[] = [];
   #records = 0;
+  #memory = 0;
+  /** Monotonic and wall-clock times at which the open files are due. */
+  #dueAt = Infinity;
+  #scheduledAt = Infinity;
+  #firstRecordTime = 0;
+  /** The offset after the last record that was taken. */
   #next = 0;
-  #begun: number | undefined;
-  /** Files have ended and are on their way: nothing may be added. */
-  #ending = false;
-  /** All of them have arrived, as drafts. */
-  #arrived: readonly { readonly from: string; readonly to: string }[] | undefined;
+  /** Records before this offset are in the archive, or were rejected or ignored. */
+  #durable = 0;
+  #failure: { readonly error: unknown } | undefined;
 
   constructor(options: ArchiveOptions, partition: TopicPartition) {
     this.#options = options;
     this.#partition = partition;
     this.#chain = new ArchiveChain(options.store, partition);
-    this.#id = options.newId();
   }
 
   async open(): Promise<this> {
     await this.#chain.open();
-    this.#next = this.#chain.position;
+    this.#next = this.#durable = this.#chain.position;
     return this;
   }
 
@@ -71,90 +107,156 @@ export class ArchiveWriter implements PartitionWriter {
     return this.#chain.position;
   }
 
-  async take(records: readonly SinkRecord[], next: number, refuse: Refuse): Promise<void> {
-    const { nulls, folderOf } = this.#options;
-    const touched = new Set<GrowingFile>();
-    for (const record of records) {
-      if (record.value === null && nulls === 'ignore') continue;
-      try {
-        if (record.value === null && nulls === 'fail')
-          throw new TypeError('its value is null ("behavior.on.null.values")');
-        const file = this.#fileOf(folderOf(record), this.#options.formatOf(record));
-        file.add(record);
-        touched.add(file);
-        this.#records++;
-      } catch (why) {
-        if (why instanceof ConnectorFailure) throw why;
-        refuse(record, why);
+  take(records: readonly SinkRecord[], next: number, refuse: Refuse): Promise<void> {
+    return this.#stage(async () => {
+      const { rotation, memoryLimit, nulls } = this.#options;
+      const limit = memoryLimit();
+      for (const record of records) {
+        if (record.value === null && nulls === 'ignore') continue;
+        try {
+          const time = rotation.span?.extract(record) ?? 0;
+          if (this.#records > 0 && time - this.#firstRecordTime >= (rotation.span?.ms ?? Infinity))
+            await this.#seal(record.offset);
+          this.#add(record, time);
+        } catch (error) {
+          if (!(error instanceof DataError) || this.#failure !== undefined) throw error;
+          refuse(record, error);
+        }
+        if (this.#records >= rotation.records || this.#files.length >= MAX_OPEN_FILES)
+          await this.#seal(record.offset + 1);
+        else if (this.#memory > limit) {
+          await this.#write('all');
+          // What remains is metadata, which only the end of a file releases.
+          if (this.#memory > limit / 2 || this.#isFull()) await this.#seal(record.offset + 1);
+        }
       }
-    }
-    for (const file of touched) await file.write();
-    this.#next = Math.max(this.#next, next);
-    if (this.#records > 0) this.#begun ??= this.#options.clock.monotonic();
+      await this.#write('ready');
+      this.#next = Math.max(this.#next, next);
+    });
   }
 
   async settle(all: boolean): Promise<number> {
-    // Nothing gathers: what there was is in the archive, or was refused.
-    if (this.#records === 0) return this.#next;
-    if (!this.#ending && !all && !this.#isDue()) return this.position;
-    this.#ending = true;
-    this.#arrived ??= await this.#upload();
-    await this.#chain.add(this.#id, this.#next, this.#arrived);
-    await this.#forget();
-    this.#id = this.#options.newId();
-    return this.position;
-  }
-
-  async #upload(): Promise<readonly { readonly from: string; readonly to: string }[]> {
-    const files: { from: string; to: string }[] = [];
-    for (const file of this.#growing.values()) {
-      if (file.first < 0) continue;
-      const from = this.#chain.draft(this.#id, files.length);
-      await file.end();
-      await this.#options.store.upload(file.path, from);
-      files.push({ from, to: this.#nameOf(file) });
+    await this.#stage(async () => {
+      if (this.#records > 0 && (all || this.#isDue())) await this.#seal(this.#next);
+    });
+    for (let sealed; (sealed = this.#sealed[0]) !== undefined; this.#sealed.shift()) {
+      await this.#publish(sealed).catch(rethrowClassified);
+      this.#durable = sealed.next;
+      await this.#removeStaged(sealed.files);
     }
-    return files;
+    if (this.#records === 0) this.#durable = this.#next;
+    return this.#durable;
   }
 
-  discard(): Promise<void> {
-    return this.#forget();
+  async discard(): Promise<void> {
+    this.#failure ??= { error: new Error('The writer was discarded.') };
+    await this.#removeStaged([
+      ...this.#files.splice(0),
+      ...this.#sealed.splice(0).flatMap(({ files }) => files),
+    ]);
   }
 
-  async #forget(): Promise<void> {
-    const files = [...this.#growing.values()];
-    this.#growing.clear();
-    this.#records = 0;
-    this.#begun = undefined;
-    this.#ending = false;
-    this.#arrived = undefined;
-    for (const file of files) await this.#options.disk.remove(file.path);
+  /** Runs work that consumes buffered records, so that nothing can continue after it has failed. */
+  async #stage(work: () => Promise<void>): Promise<void> {
+    if (this.#failure !== undefined) throw this.#failure.error;
+    try {
+      await work();
+    } catch (error) {
+      this.#failure = { error };
+      throw error;
+    }
   }
 
-  #fileOf(folder: string, format: FileFormat): GrowingFile {
-    let name = folder;
-    // A file with other columns lies beside it.
-    for (let there = this.#growing.get(name); there !== undefined; there = this.#growing.get((name += '\n')))
-      if (there.format === format) return there;
-    const { staging, disk } = this.#options;
-    const file = new GrowingFile(disk, `${staging}/${this.#id}-${this.#growing.size}`, folder, format);
-    this.#growing.set(name, file);
-    return file;
+  #add(record: SinkRecord, time: number): void {
+    const { nulls, formatOf, partitioner, clock, rotation, disk, staging, newId } = this.#options;
+    if (record.value === null && nulls === 'fail')
+      throw new DataError('The value is null, and "behavior.on.null.values" is fail.');
+    const format = formatOf(record);
+    const directory = this.#directory(record.topic, partitioner(record));
+    const siblings = this.#byDirectory.get(directory);
+    let file = siblings?.find((each) => each.format === format);
+    const before = file?.memory ?? 0;
+    if (file === undefined) {
+      checkPath(this.#path({ directory, format, first: MAX_OFFSET, last: MAX_OFFSET }));
+      file = new GrowingFile(disk, `${staging}/${newId()}`, directory, format);
+      // The file is registered only if the record is accepted, so no file is empty.
+      file.add(record);
+      this.#files.push(file);
+      this.#byDirectory.set(directory, [...(siblings ?? []), file]);
+    } else file.add(record);
+    this.#memory += file.memory - before;
+    if (this.#records++ > 0) return;
+    this.#firstRecordTime = time;
+    this.#dueAt = clock.monotonic() + rotation.ageMs;
+    this.#scheduledAt = rotation.schedule?.(clock.now()) ?? Infinity;
+  }
+
+  /** A transform can change the topic to any text. */
+  #directory(topic: string, subdirectory: string): string {
+    if (topic === '' || topic === '_moldau')
+      throw new DataError(`The topic ${describeValue(topic)} cannot be a directory of the archive.`);
+    const top = topic === this.#partition.topic ? topic : escapeSegment(topic);
+    return subdirectory === '' ? top : `${top}/${subdirectory}`;
+  }
+
+  #path({
+    directory,
+    format,
+    first,
+    last,
+  }: Pick<GrowingFile, 'directory' | 'format' | 'first' | 'last'>): string {
+    return `${directory}/${this.#options.fileName(this.#partition, first, last)}${format.extension}`;
+  }
+
+  async #write(mode: 'ready' | 'all'): Promise<void> {
+    for (const file of this.#files) await file.write(mode);
+    this.#memory = this.#files.reduce((sum, file) => sum + file.memory, 0);
+  }
+
+  #isFull(): boolean {
+    return this.#files.some(({ bytes }) => bytes >= this.#options.rotation.bytes);
   }
 
   #isDue(): boolean {
-    const { limits, clock } = this.#options;
-    if (this.#records >= limits.records || this.#growing.size >= MAX_FOLDERS) return true;
-    if (this.#begun !== undefined && clock.monotonic() - this.#begun >= limits.time) return true;
-    for (const file of this.#growing.values()) if (file.bytes >= limits.bytes) return true;
-    return false;
+    const { clock } = this.#options;
+    return clock.monotonic() >= this.#dueAt || clock.now() >= this.#scheduledAt || this.#isFull();
   }
 
-  /** As Kafka Connect's HDFS sinks name them. */
-  #nameOf({ folder, first, last, format }: GrowingFile): string {
-    const { topic, partition } = this.#partition;
-    const offsets = [first, last].map((offset) => String(offset).padStart(10, '0')).join('+');
-    const name = `${topic}+${partition}+${offsets}.${format.extension}`;
-    return `${topic}/${folder === '' ? '' : `${folder}/`}${name}`;
+  #seal(next: number): Promise<void> {
+    return this.#stage(async () => {
+      for (const file of this.#files) await file.end();
+      this.#sealed.push({ id: this.#options.newId(), next, files: this.#files, drafts: [] });
+      this.#files = [];
+      this.#byDirectory.clear();
+      this.#records = 0;
+      this.#memory = 0;
+    });
   }
+
+  async #publish({ id, next, files, drafts }: SealedFiles): Promise<void> {
+    for (const file of files.slice(drafts.length)) {
+      const from = this.#chain.draft(id, drafts.length);
+      await this.#options.store.upload(file.path, from, file.bytes).catch((error: unknown) => {
+        const lost =
+          error instanceof IncompleteFile || (error instanceof DiskError && error.code === 'NOT_FOUND');
+        throw lost ? new ReadAgain(error.message, { cause: classify(error) }) : error;
+      });
+      drafts.push({ from, to: this.#path(file) });
+    }
+    await this.#chain.add(id, next, drafts);
+  }
+
+  /** A file that cannot be removed now is removed with the staging directory. */
+  async #removeStaged(files: readonly GrowingFile[]): Promise<void> {
+    for (const { path } of files) await this.#options.disk.remove(path).catch(() => {});
+  }
+}
+
+/** The store would reject a long path only at the rename, when the record can no longer be rejected. */
+function checkPath(path: string): void {
+  const long = path.split('/').find((segment) => Buffer.byteLength(segment) > MAX_SEGMENT_BYTES);
+  if (long !== undefined)
+    throw new DataError(`The path segment ${describeValue(long)} is longer than ${MAX_SEGMENT_BYTES} bytes.`);
+  if (Buffer.byteLength(path) > MAX_PATH_BYTES)
+    throw new DataError(`The path ${describeValue(path)} is longer than ${MAX_PATH_BYTES} bytes.`);
 }

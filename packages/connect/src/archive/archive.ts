@@ -1,28 +1,42 @@
-// An archive as the target of a sink: partitions have writers of their own, and a folder in common in which files grow.
+// The destination of a file sink. Each partition has its own writer. The writers share a staging directory and a
+// memory budget.
 
 import type { TopicPartition } from '@moldau/client';
 import type { GatheringTarget } from '../connector.ts';
 import { type ArchiveOptions, ArchiveWriter } from './archive-writer.ts';
-import { classified, type FileStore } from './file-store.ts';
+import { type FileStore, rethrowClassified } from './file-store.ts';
 import { StagingFolder } from './staging-folder.ts';
 
-export interface ArchiveTargetOptions extends Omit<ArchiveOptions, 'store' | 'staging'> {
-  /** Asked for each partition: it may be away, or none yet. */
+export interface ArchiveTargetOptions extends Omit<ArchiveOptions, 'store' | 'staging' | 'memoryLimit'> {
+  /** Called for each partition, because the store may be unavailable when the connector starts. */
   readonly store: () => FileStore | Promise<FileStore>;
-  /** For growing files, on this machine. */
+  /** The local directory under which files are staged. */
   readonly stagingParent: string;
   readonly closeStore?: () => Promise<void>;
 }
 
+/** Heap for records that are not encoded yet, for all partitions together. */
+const MEMORY_BUDGET = 32 * 1024 * 1024;
+const MIN_MEMORY_PER_PARTITION = 512 * 1024;
+
 export class Archive implements GatheringTarget {
   readonly #options: ArchiveTargetOptions;
   #staging: Promise<StagingFolder> | undefined;
+  #writers = 0;
 
   constructor(options: ArchiveTargetOptions) {
     this.#options = options;
   }
 
-  async openPartition(partition: TopicPartition): Promise<ArchiveWriter> {
+  /** @param signal aborted when the writer is no longer in use */
+  async openPartition(partition: TopicPartition, signal?: AbortSignal): Promise<ArchiveWriter> {
+    const writer = await this.#openWriter(partition).catch(rethrowClassified);
+    if (signal?.aborted !== true) this.#writers++;
+    signal?.addEventListener('abort', () => this.#writers--, { once: true });
+    return writer;
+  }
+
+  async #openWriter(partition: TopicPartition): Promise<ArchiveWriter> {
     const { disk, stagingParent, newId } = this.#options;
     const store = await this.#options.store();
     const { path: staging } = await (this.#staging ??= StagingFolder.open(disk, stagingParent, newId).catch(
@@ -31,12 +45,17 @@ export class Archive implements GatheringTarget {
         throw error;
       },
     ));
-    return new ArchiveWriter({ ...this.#options, store: classified(store), staging }, partition).open();
+    // A cleaner of temporary files may have removed it.
+    await disk.makeDirectory(staging);
+    const memoryLimit = (): number =>
+      Math.max(MIN_MEMORY_PER_PARTITION, MEMORY_BUDGET / Math.max(1, this.#writers));
+    return new ArchiveWriter({ ...this.#options, store, staging, memoryLimit }, partition).open();
   }
 
   async close(): Promise<void> {
     const staging = await this.#staging?.catch(() => undefined);
-    await staging?.close();
+    // The next connector that starts removes what is left.
+    await staging?.close().catch(() => {});
     await this.#options.closeStore?.();
   }
 }

@@ -1,75 +1,145 @@
-// The columns of files that have some: which fields of a value they hold, and of which type.
+// The `columns` config, which selects fields of a record and gives them types:
 //
-//     page, amount:long, at:timestamp, buyer.country, @offset:long
+//     page, amount:long, price:decimal:12:2, at:timestamp, buyer.country, @offset:long
 //
-// Dots lead into objects, unless a field has such a name; `@key`, `@topic`, `@partition`, `@offset` and `@timestamp` are the record's own. A field that is missing is null.
+// A dot selects a nested field, unless a field has that exact name. `@key`, `@topic`, `@partition`, `@offset` and
+// `@timestamp` select parts of the record itself. A missing field is null.
+//
+// Invariants: a value that its column cannot hold exactly is a DataError.
 
 import type { SinkRecord } from '../connector.ts';
-import { ExactNumber } from '../data/exact-number.ts';
+import { conform, fromBase64 } from '../data/conform.ts';
+import { atField, DataError, mismatch } from '../data/data-error.ts';
+import { decimalValue, logicalTypeOf, temporalText, temporalTypeOf } from '../data/logical-type.ts';
+import { READABLE, toPayload } from '../data/payload.ts';
+import {
+  type Data,
+  type DataSchema,
+  DATE,
+  decimalSchema,
+  type FieldSchema,
+  getField,
+  isPlainObject,
+  setField,
+  TIME,
+  TIMESTAMP,
+} from '../data/schema.ts';
 
-export const COLUMN_TYPES = ['string', 'long', 'double', 'boolean', 'timestamp'] as const;
-export type ColumnType = (typeof COLUMN_TYPES)[number];
-
-export interface Column {
-  /** As readers see it. */
-  readonly name: string;
-  readonly field: string;
-  readonly type: ColumnType;
+/** The schema of a file, and how a record becomes a value of that schema. */
+export interface Table {
+  readonly schema: DataSchema;
+  /** @throws DataError */
+  readonly row: (record: SinkRecord) => unknown;
 }
 
-/** What one column can hold: `timestamp` as ms since 1970. */
-export type Cell = string | number | boolean | ExactNumber | null;
+const INSTANT: DataSchema = { type: 'int64', name: TIMESTAMP };
+const TYPES = new Map<string, DataSchema>([
+  ['string', { type: 'string' }],
+  ['int', { type: 'int32' }],
+  ['long', { type: 'int64' }],
+  ['float', { type: 'float' }],
+  ['double', { type: 'double' }],
+  ['boolean', { type: 'boolean' }],
+  ['bytes', { type: 'bytes' }],
+  ['json', { type: 'json' }],
+  ['date', { type: 'int32', name: DATE }],
+  ['time', { type: 'int32', name: TIME }],
+  ['timestamp', INSTANT],
+  ['timestamp-micros', { type: 'int64', name: 'avro.timestamp-micros' }],
+]);
+const MAX_PRECISION = 76;
+const ISO_DATE = /^\d{4}-\d\d-\d\d$/;
 
-/** Columns, or what is wrong with the first bad one. */
-export function parseColumns(texts: readonly string[]): readonly Column[] | string {
-  const columns: Column[] = [];
+export const COLUMN_TYPES = `${[...TYPES.keys()].join(', ')} or decimal:PRECISION:SCALE`;
+
+/** Returns a name that Avro and Hive accept: letters, digits and underscores, and no leading digit. */
+export function identifier(name: string): string {
+  return name.replaceAll(/[^\p{L}\d_]/gu, '_').replace(/^(?=\d|$)/, '_');
+}
+
+/** Returns the table, or a message about the first invalid column. */
+export function parseColumns(texts: readonly string[]): Table | string {
+  const columns: (readonly [path: string, schema: FieldSchema])[] = [];
   for (const text of texts) {
-    const [field = '', type = 'string', ...more] = text.split(':');
-    const known = COLUMN_TYPES.find((each) => each === type);
-    // What Avro and Hive take for a name.
-    const name = field
-      .replace(/^@/, '')
-      .replaceAll(/\W/g, '_')
-      .replace(/^(?=\d)/, '_');
-    if (known === undefined || more.length > 0 || name === '')
-      return `"${text}" is no column: it is a field, or a field and one of ${COLUMN_TYPES.join(', ')}, as in amount:long`;
-    if (columns.some((each) => each.name === name)) return `there are two columns "${name}"`;
-    columns.push({ name, field, type: known });
+    const [path = '', ...type] = text.split(':');
+    const schema = parseType(type.length === 0 ? 'string' : type.join(':'));
+    if (schema === undefined || /^@?$/.test(path))
+      return `"${text}" is not a column. Write FIELD or FIELD:TYPE, where TYPE is ${COLUMN_TYPES}`;
+    const field = identifier(path.replace(/^@/, ''));
+    if (columns.some(([, each]) => each.field === field)) return `there are two columns "${field}"`;
+    columns.push([path, { ...schema, field, optional: true }]);
   }
-  return columns;
+  const row = (record: SinkRecord): unknown => {
+    const cells: Record<string, unknown> = {};
+    for (const [path, schema] of columns) {
+      const data = selectField(record, path);
+      try {
+        setField(cells, schema.field, cast(data, schema));
+      } catch (error) {
+        throw atField(path, error);
+      }
+    }
+    return cells;
+  };
+  return { schema: { type: 'struct', name: 'Record', fields: columns.map(([, schema]) => schema) }, row };
 }
 
-/** @throws TypeError when the field is of another type */
-export function cellOf(record: SinkRecord, { field, type }: Column): Cell {
-  const value = fieldOf(record, field);
+function parseType(text: string): DataSchema | undefined {
+  const [, precision = 0, scale = 0] = /^decimal:(\d+):(\d+)$/.exec(text)?.map(Number) ?? [];
+  const valid = precision > 0 && precision <= MAX_PRECISION && scale <= precision;
+  return valid ? decimalSchema(scale, precision) : TYPES.get(text);
+}
+
+function cast({ schema, value }: Data, column: DataSchema): unknown {
   if (value === undefined || value === null) return null;
-  if (type === 'string') return typeof value === 'string' ? value : textOf(value);
-  if (type === 'timestamp') {
-    const time =
-      typeof value === 'string' ? Date.parse(value) : value instanceof Date ? value.getTime() : value;
-    if (typeof time === 'number' && Number.isSafeInteger(time)) return time;
-  } else if (value instanceof ExactNumber) {
-    if (type === 'double') return Number(value);
-    if (type === 'long' && /^-?\d+$/.test(value.digits)) return value;
-  } else if (type === 'boolean' ? typeof value === 'boolean' : typeof value === 'number')
-    if (type !== 'long' || Number.isSafeInteger(value)) return value as number | boolean;
-  throw new TypeError(`its field "${field}" is no ${type}: ${JSON.stringify(value)}`);
+  if (column.type === 'json') return toPayload(schema, value, READABLE);
+  if (column.type === 'string') {
+    const payload = toPayload(schema, value, READABLE);
+    return typeof payload === 'string' ? payload : JSON.stringify(payload);
+  }
+  if (logicalTypeOf(schema)?.kind === 'decimal') return conform(column, decimalValue(schema!, value));
+  const temporal = temporalTypeOf(column);
+  // Text carries the unit. A bare count of microseconds would be read as milliseconds.
+  const source = temporal !== undefined && temporalTypeOf(schema) ? temporalText(schema!, value) : value;
+  if (typeof source !== 'string') return conform(column, source);
+  if (column.type === 'bytes' && column.name === undefined) return fromBase64(source);
+  return conform(column, temporal?.kind === 'timestamp' ? isoTimestamp(source) : source);
 }
 
-function textOf(value: unknown): string {
-  return value instanceof Uint8Array ? Buffer.from(value).toString('base64') : JSON.stringify(value);
+/** Completes a date to midnight, and accepts a space in place of the T, as RFC 3339 does. */
+export function isoTimestamp(text: string): string {
+  return ISO_DATE.test(text) ? `${text}T00:00` : text.replace(' ', 'T');
 }
 
-/** A field of a value, by a path with dots; or of the record, with `@` in front. @throws TypeError when the value has no fields */
-export function fieldOf(record: SinkRecord, field: string): unknown {
-  if (field === '@timestamp') return new Date(Math.max(0, record.timestamp)).toISOString();
-  if (/^@(?:key|topic|partition|offset)$/.test(field))
-    return record[field.slice(1) as 'key' | 'topic' | 'partition' | 'offset'];
-  let { value } = record;
-  if (typeof value !== 'object' || value === null) throw new TypeError('the value is no object with fields');
-  if (Object.hasOwn(value, field)) return (value as Record<string, unknown>)[field];
-  for (const name of field.split('.'))
-    value =
-      typeof value === 'object' && value !== null ? (value as Record<string, unknown>)[name] : undefined;
-  return value;
+/**
+ * Returns a field of the record's value, or a part of the record if the path starts with `@`. The value of a
+ * missing field is undefined.
+ *
+ * @throws DataError if the record's value has no fields
+ */
+export function selectField(record: SinkRecord, path: string): Data {
+  if (path === '@key') return { schema: record.keySchema, value: record.key };
+  if (path === '@timestamp')
+    return { schema: INSTANT, value: record.timestamp < 0 ? null : conform(INSTANT, record.timestamp) };
+  if (path === '@topic' || path === '@partition' || path === '@offset')
+    return { schema: undefined, value: record[path.slice(1) as 'topic' | 'partition' | 'offset'] };
+  let { valueSchema: schema, value } = record;
+  if (!isPlainObject(value)) throw mismatch('a value with fields', value);
+  for (const name of Object.hasOwn(value, path) ? [path] : path.split('.')) {
+    value = isPlainObject(value) ? getField(value, name) : undefined;
+    schema = schema?.values ?? schema?.fields?.find(({ field }) => field === name);
+  }
+  return { schema, value };
+}
+
+/** Returns the table with a struct as its row. Any other value gets a single column, `value`. */
+export function asStruct(table: Table): Table {
+  const { schema, row } = table;
+  if (schema.type !== 'struct' || logicalTypeOf(schema) !== undefined)
+    return {
+      schema: { type: 'struct', fields: [{ ...schema, field: 'value' }] },
+      row: (record) => ({ value: row(record) }),
+    };
+  if ((schema.fields ?? []).length === 0) throw new DataError('The schema has no fields to use as columns.');
+  return table;
 }

@@ -1,16 +1,28 @@
-// How records become the bytes of a file. A format may keep records until it has enough of them; its file is whole behind `end`.
+// The interface between the archive and its file formats.
+//
+// Invariants: only `add` may fail because of a record. An encoder is discarded after `drain` has failed.
 
 import type { SinkRecord } from '../connector.ts';
 
 export interface FileFormat {
-  /** Of the file's name, without a dot in front. */
+  /** The end of the file name, including the leading dot. */
   readonly extension: string;
   begin(): FileEncoder;
 }
 
 export interface FileEncoder {
-  /** @throws when the record cannot be written in this format; the others are not touched */
+  /** Estimated heap usage, in bytes. */
+  readonly memory: number;
+  /** Number of records in the bytes that `drain` has returned so far. */
+  readonly encoded: number;
+  /** @throws DataError if the format cannot hold the record exactly. The encoder is unchanged then. */
   add(record: SinkRecord): void;
-  /** Bytes that are ready, and what they will be once written: the encoder forgets them. `last`: nothing follows. */
-  drain(last: boolean): Uint8Array;
+  /**
+   * Returns the next bytes of the file.
+   *
+   * @param mode `ready` returns only full blocks. `all` also encodes a partial block. `end` completes the file.
+   */
+  drain(mode: DrainMode): Uint8Array;
 }
+
+export type DrainMode = 'ready' | 'all' | 'end';

@@ -1,44 +1,47 @@
-// Where an archive lies: a folder, HDFS, a bucket. Little is asked of it, and all of that can be done again after an answer was lost.
+// The storage of an archive: a directory, HDFS or a bucket. Paths are relative to the archive and use `/`.
+// `_moldau/` holds our metadata. Hive and Spark skip names that start with an underscore.
 //
-// Paths are relative to the archive, with `/`. What is in `_moldau/` is for us alone: readers such as Hive and Spark pass over names that begin so.
+// Invariants: every operation can be repeated after an error, even if the failed call took effect.
 
 import { DiskError, ObjectStoreError } from '@moldau/runtime';
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 
 export interface FileStore {
-  /** Brings the finished file `staged` to `to`, whole. Done again it changes nothing. `staged` may be gone afterwards. */
-  upload(staged: string, to: string): Promise<void>;
-  /** From one name to another, at once for readers. Fine when it has been done before. */
+  /** Copies or moves a complete local file to `to`, and verifies that `bytes` bytes have arrived. */
+  upload(staged: string, to: string, bytes: number): Promise<void>;
+  /** Renames a file, atomically for readers. Succeeds if the file has already been renamed. */
   move(from: string, to: string): Promise<void>;
-  /** Makes a small file, whole for whoever sees it; false: there is one of that name. Of several who try at once one succeeds. */
+  /** Creates a small file atomically. Returns false if it exists. Of concurrent callers, one succeeds. */
   claim(path: string, content: Uint8Array): Promise<boolean>;
+  /** Makes an earlier move or claim of `path` durable. Only a store that can show it before then needs this. */
+  sync?(path: string): Promise<void>;
   read(path: string): Promise<Uint8Array>;
-  /** Names in a folder; none when there is no such folder. */
-  list(folder: string): Promise<readonly string[]>;
-  /** Fine if they are gone. */
+  /** Returns the names in a directory, or none if the directory is missing. */
+  list(directory: string): Promise<readonly string[]>;
+  /** Removes files. Missing files are ignored. */
   remove(paths: readonly string[]): Promise<void>;
-}
-
-/** Wraps a store so that its errors follow the classes of connector.ts. */
-export function classified(store: FileStore): FileStore {
-  return {
-    upload: (staged, to) => store.upload(staged, to).catch(rethrowClassified),
-    move: (from, to) => store.move(from, to).catch(rethrowClassified),
-    claim: (path, content) => store.claim(path, content).catch(rethrowClassified),
-    read: (path) => store.read(path).catch(rethrowClassified),
-    list: (directory) => store.list(directory).catch(rethrowClassified),
-    remove: (paths) => store.remove(paths).catch(rethrowClassified),
-  };
 }
 
 /** System errors that a retry cannot fix. */
 const PERMANENT: ReadonlySet<unknown> = new Set(['ENAMETOOLONG', 'ENOTDIR', 'EISDIR', 'EINVAL', 'ELOOP']);
 
-/** Throws an error of a disk or an object store as a RetriableError or ConnectorFailure, and others unchanged. */
-export function rethrowClassified(error: unknown): never {
-  if (!(error instanceof DiskError || error instanceof ObjectStoreError)) throw error;
+/** Converts an error of a disk or an object store to a RetriableError or ConnectorFailure. Keeps any other. */
+export function classify(error: unknown): unknown {
+  if (!(error instanceof DiskError || error instanceof ObjectStoreError)) return error;
   const systemCode = (error.cause as { code?: unknown } | undefined)?.code;
-  if (error.code === 'DENIED' || error.code === 'REFUSED' || PERMANENT.has(systemCode))
-    throw new ConnectorFailure(error.message, { cause: error });
-  throw new RetriableError(error.message, { cause: error });
+  const permanent = error.code === 'DENIED' || error.code === 'REFUSED' || PERMANENT.has(systemCode);
+  return new (permanent ? ConnectorFailure : RetriableError)(error.message, { cause: error });
+}
+
+export function rethrowClassified(error: unknown): never {
+  throw classify(error);
+}
+
+/** Throws unless a file has the expected size. An upload that fails this check must start from the records. */
+export function checkSize(path: string, actual: number, expected: number): void {
+  if (actual !== expected) throw new IncompleteFile(`${path} has ${actual} bytes instead of ${expected}.`);
+}
+
+export class IncompleteFile extends RetriableError {
+  override readonly name = 'IncompleteFile';
 }

@@ -1,21 +1,27 @@
-// An archive in a folder of this machine, over the runtime's Disk: what resolved survives a power cut.
+// Stores an archive in a local directory.
+//
+// Invariants: an operation that has resolved survives a power failure, even if an earlier attempt did the work.
 
+import { randomUUID } from 'node:crypto';
 import type { Disk } from '@moldau/runtime';
-import type { FileStore } from './file-store.ts';
+import { checkSize, type FileStore } from './file-store.ts';
+
+const MAX_CACHED_DIRECTORIES = 10_000;
 
 export class FolderStore implements FileStore {
   readonly #disk: Disk;
   readonly #root: string;
-  /** Folders that are there for good. */
-  readonly #known = new Set<string>();
+  /** Directories whose creation is known to be durable. */
+  readonly #durable = new Set<string>();
 
   constructor(disk: Disk, root: string) {
     this.#disk = disk;
     this.#root = root;
   }
 
-  async upload(staged: string, to: string): Promise<void> {
+  async upload(staged: string, to: string, bytes: number): Promise<void> {
     await this.#rename(staged, this.#path(to));
+    checkSize(this.#path(to), await this.#disk.fileSize(this.#path(to)), bytes);
   }
 
   async move(from: string, to: string): Promise<void> {
@@ -24,25 +30,31 @@ export class FolderStore implements FileStore {
 
   async claim(path: string, content: Uint8Array): Promise<boolean> {
     const target = this.#path(path);
-    const folder = await this.#folderOf(target);
-    const draft = `${target}.${process.pid}.draft`;
-    await this.#disk.remove(draft);
+    const directory = await this.#makeParent(target);
+    // Process ids are not unique across containers that share a volume.
+    const draft = `${target}.${randomUUID()}.draft`;
     const file = await this.#disk.open(draft, { mode: 'create' });
     try {
       await file.writeDurably([content], 0);
     } finally {
       await file.close();
     }
+    let created = true;
     try {
       await this.#disk.link(draft, target);
     } catch (error) {
-      if (await this.#disk.exists(target)) return false;
-      throw error;
+      if (!(await this.#disk.exists(target))) throw error;
+      created = false;
     } finally {
       await this.#disk.remove(draft);
     }
-    await this.#disk.syncDirectory(folder);
-    return true;
+    await this.#disk.syncDirectory(directory);
+    return created;
+  }
+
+  async sync(path: string): Promise<void> {
+    const directory = parentOf(this.#path(path));
+    if (await this.#disk.exists(directory)) await this.#disk.syncDirectory(directory);
   }
 
   async read(path: string): Promise<Uint8Array> {
@@ -56,8 +68,8 @@ export class FolderStore implements FileStore {
     }
   }
 
-  async list(folder: string): Promise<readonly string[]> {
-    const path = this.#path(folder);
+  async list(directory: string): Promise<readonly string[]> {
+    const path = this.#path(directory);
     if (!(await this.#disk.exists(path))) return [];
     return (await this.#disk.list(path)).map(({ name }) => name);
   }
@@ -71,21 +83,27 @@ export class FolderStore implements FileStore {
   }
 
   async #rename(from: string, to: string): Promise<void> {
-    const folder = await this.#folderOf(to);
-    // Done before, by us or by whoever had the partition.
-    if (!(await this.#disk.exists(from)) && (await this.#disk.exists(to))) return;
-    await this.#disk.rename(from, to);
-    await this.#disk.syncDirectory(folder);
+    const directory = await this.#makeParent(to);
+    // An earlier attempt, or the partition's next owner, may have renamed it.
+    if ((await this.#disk.exists(from)) || !(await this.#disk.exists(to))) await this.#disk.rename(from, to);
+    await this.#disk.syncDirectory(directory);
   }
 
-  /** Makes the folder of a file, durably with all above it up to the archive. */
-  async #folderOf(file: string): Promise<string> {
-    const folder = file.slice(0, file.lastIndexOf('/'));
-    if (this.#known.has(folder)) return folder;
-    await this.#disk.makeDirectory(folder);
-    for (let at = folder; at.length > this.#root.length; at = at.slice(0, at.lastIndexOf('/')))
-      await this.#disk.syncDirectory(at.slice(0, at.lastIndexOf('/')));
-    this.#known.add(folder);
-    return folder;
+  /** Creates the directory of a file, and syncs its ancestors up to the archive. */
+  async #makeParent(file: string): Promise<string> {
+    const directory = parentOf(file);
+    // A retention job may have removed the directory since.
+    if (this.#durable.has(directory) && (await this.#disk.exists(directory))) return directory;
+    this.#durable.delete(directory);
+    await this.#disk.makeDirectory(directory);
+    for (let at = directory; at.length > this.#root.length; at = parentOf(at))
+      await this.#disk.syncDirectory(parentOf(at));
+    if (this.#durable.size >= MAX_CACHED_DIRECTORIES) this.#durable.clear();
+    this.#durable.add(directory);
+    return directory;
   }
+}
+
+function parentOf(path: string): string {
+  return path.slice(0, path.lastIndexOf('/'));
 }

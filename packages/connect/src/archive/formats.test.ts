@@ -1,38 +1,30 @@
-// Files of each format, read by another library where there is one.
+// Files of each format, read by another library. test/connect reads them with pyarrow and fastavro too.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
 import avsc from 'avsc';
-import { parquetReadObjects } from 'hyparquet';
-import type { SinkRecord } from '../connector.ts';
+import { parquetMetadata, parquetReadObjects } from 'hyparquet';
+import { DataError } from '../data/data-error.ts';
+import { ExactNumber } from '../data/exact-number.ts';
+import { parseJson } from '../data/json.ts';
+import { type DataSchema, DATE, decimalSchema, TIME } from '../data/schema.ts';
+import { sinkRecord } from '../testing/open-sink.ts';
 import { avro } from './avro-format.ts';
-import { type Column, parseColumns } from './columns.ts';
+import { parseColumns, type Table } from './columns.ts';
 import type { FileFormat } from './file-format.ts';
 import { csv, jsonLines } from './line-format.ts';
 import { parquet } from './parquet-format.ts';
 
-const TEXTS = [
-  'page',
-  'amount:long',
-  'score:double',
-  'new:boolean',
-  'at:timestamp',
-  'buyer.country',
-  '@offset:long',
-];
-const COLUMNS = parseColumns(TEXTS) as readonly Column[];
 const AT = Date.UTC(2026, 11, 20, 9);
+const table = (columns: string): Table => parseColumns(columns.split(' ')) as Table;
+const COLUMNS = table('page amount:long score:double new:boolean at:timestamp buyer.country @offset:long');
 
-const record = (offset: number, value: unknown): SinkRecord => ({
-  topic: 'clicks',
-  partition: 0,
-  offset,
-  timestamp: AT,
-  key: null,
-  value,
-  headers: new Map() as never,
-});
+const toParquet = (each: Table): FileFormat => parquet(each, { codec: 'snappy' });
+const toAvro = (each: Table): FileFormat =>
+  avro(each, { codec: 'deflate', randomBytes: (count) => new Uint8Array(count).fill(7) });
+const toCsv = (each: Table): FileFormat => csv(each, { extension: '.csv' });
+const typed = (schema: DataSchema): Table => ({ schema, row: ({ value }) => value });
 
 const click = (n: number): unknown => ({
   page: `/책/${n}, "new"`,
@@ -43,20 +35,32 @@ const click = (n: number): unknown => ({
   buyer: { country: 'KR' },
 });
 
-/** A file of these records, drained after each as a growing file does. */
 function fileOf(format: FileFormat, values: readonly unknown[]): Uint8Array<ArrayBuffer> {
   const encoder = format.begin();
   const parts = values.map((value, offset) => {
-    encoder.add(record(offset, value));
-    return encoder.drain(false);
+    encoder.add(sinkRecord(offset, null, value));
+    return encoder.drain('ready');
   });
-  return new Uint8Array(Buffer.concat([...parts, encoder.drain(true)]));
+  parts.push(encoder.drain('end'));
+  assert.equal(encoder.encoded, values.length);
+  return new Uint8Array(Buffer.concat(parts));
 }
 
-void test('Parquet: rows of several groups come back with their types', async () => {
+async function readAvro(bytes: Uint8Array): Promise<{ schema: { fields: object[] }; rows: object[] }> {
+  const rows: object[] = [];
+  let schema = '';
+  const decoder = new avsc.streams.BlockDecoder()
+    .on('metadata', (_type, _codec, header: { meta: Record<string, Buffer> }) => {
+      schema = String(header.meta['avro.schema']);
+    })
+    .on('data', (row: object) => rows.push(structuredClone(row)));
+  await once(decoder.end(Buffer.from(bytes)), 'end');
+  return { schema: JSON.parse(schema) as { fields: object[] }, rows };
+}
+
+void test('Parquet: rows of several row groups keep their types', async () => {
   const clicks = Array.from({ length: 25_000 }, (_, n) => click(n));
-  const bytes = fileOf(parquet(COLUMNS), [...clicks, {}]);
-  const rows = await parquetReadObjects({ file: bytes.buffer });
+  const rows = await parquetReadObjects({ file: fileOf(toParquet(COLUMNS), [...clicks, {}]).buffer });
   assert.equal(rows.length, 25_001);
   assert.deepEqual(rows[12_345], {
     page: '/책/12345, "new"',
@@ -70,63 +74,137 @@ void test('Parquet: rows of several groups come back with their types', async ()
   assert.equal(rows[25_000]!['page'] ?? null, null);
 });
 
-void test('Avro: records of several blocks come back with their types', async () => {
-  const format = avro(COLUMNS, (count) => new Uint8Array(count).fill(7));
-  const bytes = fileOf(format, [...Array.from({ length: 5000 }, (_, n) => click(n)), {}]);
-  const decoder = new avsc.streams.BlockDecoder();
-  const rows: unknown[] = [];
-  decoder.on('data', (row: unknown) => rows.push(row));
-  decoder.end(Buffer.from(bytes));
-  await once(decoder, 'end');
+void test('Avro: records of several blocks keep their types', async () => {
+  const clicks = Array.from({ length: 5000 }, (_, n) => click(n));
+  const { rows } = await readAvro(fileOf(toAvro(COLUMNS), [...clicks, {}]));
   assert.equal(rows.length, 5001);
-  assert.deepEqual(
-    { ...(rows[4321] as object) },
-    {
-      page: '/책/4321, "new"',
-      amount: 4_321_000,
-      score: 4321 / 8,
-      new: false,
-      at: AT + 4321,
-      buyer_country: 'KR',
-      offset: 4321,
-    },
-  );
+  assert.deepEqual(rows[4321], {
+    page: '/책/4321, "new"',
+    amount: 4_321_000,
+    score: 4321 / 8,
+    new: false,
+    at: AT + 4321,
+    buyer_country: 'KR',
+    offset: 4321,
+  });
   assert.equal((rows[5000] as { page: unknown }).page, null);
 });
 
-void test('CSV has a head and quotes; JSON lines are the values; gzip is one file of several members', () => {
-  const text = Buffer.from(fileOf(csv(COLUMNS, false), [click(1), {}])).toString();
+void test('CSV has a header and quotes, and distinguishes null from the empty string', () => {
   assert.equal(
-    text,
-    'page,amount,score,new,at,buyer_country,offset\n"/책/1, ""new""",1000,0.125,false,2026-12-20T09:00:00.001Z,KR,0\n,,,,,,1\n',
-  );
-  const values = Array.from({ length: 9000 }, (_, n) => click(n));
-  const lines = gunzipSync(fileOf(jsonLines(true), values))
-    .toString()
-    .trim()
-    .split('\n');
-  assert.deepEqual(
-    lines.map((line) => JSON.parse(line) as unknown),
-    values,
+    Buffer.from(fileOf(toCsv(COLUMNS), [click(1), { page: '' }])).toString(),
+    'page,amount,score,new,at,buyer_country,offset\n"/책/1, ""new""",1000,0.125,false,2026-12-20T09:00:00.001Z,KR,0\n"",,,,,,1\n',
   );
 });
 
-void test('a record whose field is of another type is refused alone', () => {
-  const [amount] = parseColumns(['amount:long']) as readonly Column[];
-  for (const format of [
-    parquet([amount!]),
-    avro([amount!], (count) => new Uint8Array(count)),
-    csv([amount!], false),
-  ]) {
-    const encoder = format.begin();
-    encoder.add(record(0, { amount: 1 }));
-    assert.throws(() => encoder.add(record(1, { amount: 'much' })), /its field "amount" is no long: "much"/);
-    encoder.add(record(2, { amount: 3 }));
-    assert.ok(encoder.drain(true).length > 0);
-  }
+void test('gzip members of JSON lines form one file with every digit', () => {
+  const lines = Array.from(
+    { length: 9000 },
+    (_, n) => `{"n":${n}.0,"id":18446744073709551611,"__proto__":1}\n`,
+  );
+  const bytes = fileOf(jsonLines({ extension: '', gzipLevel: -1 }), lines.map(parseJson));
+  assert.equal(gunzipSync(bytes).toString(), lines.join(''));
 });
 
-void test('says what is no column', () => {
-  assert.match(parseColumns(['amount:number']) as string, /"amount:number" is no column/);
+const ORDER: DataSchema = {
+  type: 'struct',
+  name: 'my-shop.Order',
+  fields: [
+    { field: 'price', ...decimalSchema(2, 12) },
+    { field: 'day', type: 'int32', name: DATE },
+    { field: 'at', type: 'int64', name: 'io.debezium.time.MicroTimestamp' },
+    { field: 'raw', type: 'bytes' },
+    { field: 'tags', type: 'array', items: { type: 'string', optional: true } },
+    { field: 'stock', type: 'map', keys: { type: 'int32' }, values: { type: 'double' } },
+    { field: 'buyer', type: 'struct', optional: true, fields: [{ field: 'home-town', type: 'string' }] },
+  ],
+};
+const order = {
+  price: new ExactNumber('12.00'),
+  day: new Date(86_400_000),
+  at: 45_792_000_000_000,
+  raw: Uint8Array.of(1, 2),
+  tags: ['😀', null],
+  stock: new Map([[1, -0]]),
+  buyer: { 'home-town': '서울' },
+};
+
+void test('Parquet stores decimals, dates, bytes, lists, maps and structs as native types', async () => {
+  const zero = { ...order, stock: new Map([[1, 0]]), buyer: null };
+  const { buffer } = fileOf(toParquet(typed(ORDER)), [...Array<unknown>(50).fill(zero), order]);
+  const types = parquetMetadata(buffer).schema.map(
+    (each) => `${each.name}:${each.converted_type ?? each.logical_type?.type ?? each.type ?? ''}`,
+  );
+  assert.equal(
+    types.join(' '),
+    'root: price:DECIMAL day:DATE at:TIMESTAMP raw:BYTE_ARRAY tags:LIST list: element:UTF8 stock:MAP key_value: key:INT32 value:DOUBLE buyer: home-town:UTF8',
+  );
+  const rows = await parquetReadObjects({ file: buffer, utf8: false });
+  assert.deepEqual(rows[50], { ...order, price: 12, at: new Date('1971-06-15'), stock: { 1: -0 } });
+});
+
+void test('Avro stores decimals, dates, bytes, lists, maps and structs as native types', async () => {
+  const { schema, rows } = await readAvro(fileOf(toAvro(typed(ORDER)), [order]));
+  assert.deepEqual(schema.fields.slice(0, 3), [
+    { name: 'price', type: { type: 'bytes', logicalType: 'decimal', precision: 12, scale: 2 } },
+    { name: 'day', type: { type: 'int', logicalType: 'date' } },
+    { name: 'at', type: { type: 'long', logicalType: 'local-timestamp-micros' } },
+  ]);
+  const stock = [{ key: 1, value: -0 }];
+  assert.deepEqual(rows, [
+    { ...order, price: Uint8Array.of(4, 176), day: 1, stock, buyer: { home_town: '서울' } },
+  ]);
+});
+
+for (const [column, json] of [
+  ['long', '18446744073709551611'],
+  ['long', '1.5'],
+  ['long', '"much"'],
+  ['int', '2147483648'],
+  ['double', '9007199254740993'],
+  ['float', '0.123456789012'],
+  ['decimal:4:2', '1.001'],
+  ['timestamp', '"2026-01-01T00:00:00.0001Z"'],
+  ['timestamp', '"May 5"'],
+  ['timestamp', '1e30'],
+  ['date', '"2026-02-30"'],
+  ['string', String.raw`"\ud800"`],
+] as const)
+  void test(`a ${column} column rejects ${json}, and the file keeps the other records`, async () => {
+    const columns = table(`n:int v:${column}`);
+    const [parquetFile, avroFile, csvFile] = [toParquet, toAvro, toCsv].map((format) => {
+      const encoder = format(columns).begin();
+      encoder.add(sinkRecord(0, null, { n: 0 }));
+      assert.throws(() => encoder.add(sinkRecord(1, null, parseJson(`{"n":1,"v":${json}}`))), DataError);
+      encoder.add(sinkRecord(2, null, { n: 2 }));
+      return new Uint8Array(encoder.drain('end'));
+    });
+    const expected = [0, 2].map((n) => ({ n, v: null }));
+    assert.deepEqual(await parquetReadObjects({ file: parquetFile!.buffer }), expected);
+    assert.deepEqual((await readAvro(avroFile!)).rows, expected);
+    assert.equal(Buffer.from(csvFile!).toString(), 'n,v\n0,\n2,\n');
+  });
+
+void test('Parquet and Avro reject values outside the range of their logical types', () => {
+  const wide = Array.from({ length: 1000 }, (_, n) => ({ field: `f${n}`, type: 'int8' as const }));
+  const cases: (readonly [DataSchema, unknown])[] = [
+    [decimalSchema(2, 4), new ExactNumber('100.00')],
+    [{ type: 'int32', name: TIME }, new Date(86_400_000)],
+    [{ type: 'string', name: 'avro.uuid' }, 'not a UUID'],
+    [{ type: 'array', items: { type: 'struct', optional: true, fields: wide } }, Array(10_000).fill(null)],
+  ];
+  for (const format of [toParquet, toAvro])
+    for (const [schema, value] of cases)
+      assert.throws(() => fileOf(format(typed(schema)), [value]), DataError);
+});
+
+void test('a timestamp column uses the unit of a typed field', () => {
+  const encoder = toCsv(table('at:timestamp price:double')).begin();
+  encoder.add({ ...sinkRecord(0, null, order), valueSchema: ORDER });
+  assert.equal(Buffer.from(encoder.drain('end')).toString(), 'at,price\n1971-06-15T00:00:00.000Z,12.0\n');
+});
+
+void test('reports invalid columns', () => {
+  assert.match(parseColumns(['amount:number']) as string, /"amount:number" is not a column/);
   assert.match(parseColumns(['a.b', 'a_b']) as string, /two columns "a_b"/);
 });

@@ -1,80 +1,104 @@
-// A file of an archive while records are added to it: on this machine's disk, seen by no reader.
+// A file in the staging directory, to which records are still being added. Readers of the archive do not see it.
+//
+// Invariants:
+// - `end` resolves only if the file on disk has exactly the encoded bytes, and those hold every added record.
+// - After a failed write the encoder's bytes are gone, so the file must be discarded. Disk errors are therefore
+//   thrown as ReadAgain, and are never retried in place.
 
+import { crc32 } from 'node:zlib';
 import { type Disk, DiskError, type DiskFile } from '@moldau/runtime';
-import { ReadAgain, type SinkRecord } from '../connector.ts';
-import type { FileEncoder, FileFormat } from './file-format.ts';
+import { ReadAgain, RetriableError, type SinkRecord } from '../connector.ts';
+import type { DrainMode, FileEncoder, FileFormat } from './file-format.ts';
+import { classify } from './file-store.ts';
+
+const VERIFY_BYTES = 1_048_576;
 
 export class GrowingFile {
   readonly path: string;
-  /** Where it will lie, below the folder of its topic. */
-  readonly folder: string;
+  /** The file's final directory, relative to the archive. */
+  readonly directory: string;
   readonly format: FileFormat;
+  /** Offsets of the first and last record, or -1 while the file is empty. */
+  first = -1;
+  last = -1;
+  /** Number of bytes written so far. */
+  bytes = 0;
   readonly #disk: Disk;
-  readonly #encoder: FileEncoder;
-  #bytes = 0;
-  #first = -1;
-  #last = -1;
-  #ended = false;
+  #encoder: FileEncoder | undefined;
+  #records = 0;
+  #checksum = 0;
 
-  constructor(disk: Disk, path: string, folder: string, format: FileFormat) {
+  constructor(disk: Disk, path: string, directory: string, format: FileFormat) {
     this.#disk = disk;
     this.path = path;
-    this.folder = folder;
+    this.directory = directory;
     this.format = format;
     this.#encoder = format.begin();
   }
 
-  /** Offsets of its first and last record; -1 while there is none. */
-  get first(): number {
-    return this.#first;
-  }
-  get last(): number {
-    return this.#last;
-  }
-  /** As far as they have been written. */
-  get bytes(): number {
-    return this.#bytes;
+  /** Estimated heap usage, in bytes. */
+  get memory(): number {
+    return this.#encoder?.memory ?? 0;
   }
 
-  /** @throws when the format cannot have the record */
+  /** @throws DataError if the format cannot hold the record. The file is unchanged then. */
   add(record: SinkRecord): void {
-    this.#encoder.add(record);
-    if (this.#first < 0) this.#first = record.offset;
-    this.#last = record.offset;
+    this.#encoder!.add(record);
+    if (this.first < 0) this.first = record.offset;
+    this.last = record.offset;
+    this.#records++;
   }
 
-  /** Writes what is ready. Opened for each write: there may be many such files. */
-  async write(): Promise<void> {
-    const bytes = this.#encoder.drain(false);
-    if (bytes.length > 0) await this.#append(bytes, false);
+  /** Writes encoded records to the disk. */
+  async write(mode: Exclude<DrainMode, 'end'>): Promise<void> {
+    const bytes = this.#encoder!.drain(mode);
+    if (bytes.length > 0) await this.#withFile((file) => this.#append(file, bytes));
   }
 
-  /** Nothing more comes: all of it is on the disk. Harmless when called again. */
+  /** Completes the file, syncs it and verifies it. */
   async end(): Promise<void> {
-    if (this.#ended) return;
-    await this.#append(this.#encoder.drain(true), true);
-    this.#ended = true;
+    const encoder = this.#encoder!;
+    this.#encoder = undefined;
+    const bytes = encoder.drain('end');
+    if (encoder.encoded !== this.#records)
+      throw new Error(`The encoder of ${this.path} wrote ${encoder.encoded} of ${this.#records} records.`);
+    await this.#withFile(async (file) => {
+      await this.#append(file, bytes);
+      await file.sync();
+      await this.#verify(file);
+    });
   }
 
-  /** @throws ReadAgain when somebody has removed it, as those do who clean folders for temporary files */
-  async #open(): Promise<DiskFile> {
-    if (this.#bytes === 0) return this.#disk.open(this.path, { mode: 'create' });
+  async #append(file: DiskFile, bytes: Uint8Array): Promise<void> {
+    await file.write([bytes], this.bytes);
+    this.bytes += bytes.length;
+    this.#checksum = crc32(bytes, this.#checksum);
+  }
+
+  /** Detects a file that another program has truncated or replaced between two writes. */
+  async #verify(file: DiskFile): Promise<void> {
+    const buffer = Buffer.allocUnsafe(Math.min(VERIFY_BYTES, this.bytes + 1));
+    let size = 0;
+    let checksum = 0;
+    for (let length; (length = await file.read(buffer, size)) > 0; size += length)
+      checksum = crc32(buffer.subarray(0, length), checksum);
+    if (size === this.bytes && checksum === this.#checksum) return;
+    const message = `The staging file ${this.path} does not have the ${this.bytes} bytes that were written to it.`;
+    throw new ReadAgain(message, { cause: new RetriableError(message) });
+  }
+
+  /** Opens the file for each write, because a partition can have hundreds of files. */
+  async #withFile(use: (file: DiskFile) => Promise<void>): Promise<void> {
     try {
-      return await this.#disk.open(this.path, { mode: 'write' });
+      const file = await this.#disk.open(this.path, { mode: this.bytes === 0 ? 'create' : 'write' });
+      try {
+        await use(file);
+      } finally {
+        await file.close();
+      }
     } catch (error) {
-      if (error instanceof DiskError && error.code === 'NOT_FOUND') throw new ReadAgain(error.message);
-      throw error;
-    }
-  }
-
-  async #append(bytes: Uint8Array, durably: boolean): Promise<void> {
-    const file = await this.#open();
-    try {
-      await file.write([bytes], this.#bytes);
-      this.#bytes += bytes.length;
-      if (durably) await file.sync();
-    } finally {
-      await file.close();
+      const cause = error instanceof DiskError ? classify(error) : error;
+      throw cause instanceof RetriableError ? new ReadAgain(cause.message, { cause }) : cause;
     }
   }
 }

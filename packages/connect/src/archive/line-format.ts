@@ -1,60 +1,119 @@
-// Files of lines: JSON, one value a line, or CSV with a head. With gzip each write is a member of its own, which every reader of gzip takes for one file.
+// Writes files with one line per record: JSON, CSV, text or raw bytes. With gzip, each write is a separate gzip
+// member. RFC 1952 defines a sequence of members as one file.
 
 import { gzipSync } from 'node:zlib';
 import type { SinkRecord } from '../connector.ts';
-import { toPayload } from '../data/payload.ts';
-import { type Cell, cellOf, type Column } from './columns.ts';
-import type { FileEncoder, FileFormat } from './file-format.ts';
+import { DataError, mismatch } from '../data/data-error.ts';
+import { type PayloadStyle, READABLE, stringifyJson, toPayload } from '../data/payload.ts';
+import { getField } from '../data/schema.ts';
+import { asStruct, type Table } from './columns.ts';
+import type { DrainMode, FileEncoder, FileFormat } from './file-format.ts';
+import { wellFormed } from './storage-type.ts';
 
-const utf8 = new TextEncoder();
-/** Below it gzip would find little that repeats. */
+export interface LineOptions {
+  /** Extension without `.gz`. */
+  readonly extension: string;
+  /** The gzip level, where -1 is zlib's default. Undefined means no compression. */
+  readonly gzipLevel?: number | undefined;
+}
+
+/** Smaller gzip members compress badly. */
 const MEMBER_BYTES = 262_144;
 
-export function jsonLines(gzip: boolean): FileFormat {
+export function jsonLines(options: LineOptions, style: PayloadStyle = READABLE, table?: Table): FileFormat {
+  if (table !== undefined)
+    return lines(options, '', (record) => `${stringifyJson(table.row(record), table.schema, style)}\n`);
+  return lines(options, '', ({ value, valueSchema }) => {
+    return value === null ? 'null\n' : `${stringifyJson(value, valueSchema, style)}\n`;
+  });
+}
+
+/** Returns a string value as it is, and any other value as JSON. @throws DataError */
+export function textLine({ value, valueSchema }: SinkRecord): string {
+  if (typeof value === 'string') return `${wellFormed(value)}\n`;
+  return value === null ? 'null\n' : `${stringifyJson(value, valueSchema)}\n`;
+}
+
+export function textLines(options: LineOptions): FileFormat {
+  return lines(options, '', textLine);
+}
+
+export function byteLines(options: LineOptions, separator: string): FileFormat {
+  const end = Buffer.from(separator);
+  return lines(options, '', ({ value }) => {
+    if (value instanceof Uint8Array) return Buffer.concat([value, end]);
+    throw mismatch('bytes (use the ByteArrayConverter)', value);
+  });
+}
+
+/** RFC 4180 with a header. As in PostgreSQL's COPY, null is an empty field and the empty string is `""`. */
+export function csv(table: Table, options: LineOptions): FileFormat {
+  const { schema, row } = asStruct(table);
+  const names = schema.fields!.map(({ field }) => field);
+  return lines(options, `${names.map(csvField).join(',')}\n`, (record) => {
+    const payload = toPayload(schema, row(record), READABLE) as object;
+    const line = names.map((name) => csvField(getField(payload, name))).join(',');
+    if (line === '') throw new DataError('The only column is null. CSV readers would skip the empty line.');
+    return `${line}\n`;
+  });
+}
+
+function csvField(value: unknown): string {
+  if (value === null) return '';
+  const text = typeof value === 'string' ? wellFormed(value) : JSON.stringify(value);
+  return text === '' || /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
+}
+
+function lines(
+  { extension, gzipLevel }: LineOptions,
+  header: string,
+  line: (record: SinkRecord) => string | Uint8Array,
+): FileFormat {
   return {
-    extension: gzip ? 'jsonl.gz' : 'jsonl',
-    begin: () => new Lines('', lineOf, gzip),
+    extension: gzipLevel === undefined ? extension : `${extension}.gz`,
+    begin: () => new LineEncoder(header, line, gzipLevel),
   };
 }
 
-/** As Kafka Connect's JSON files have it; decimals are numbers. */
-function lineOf({ value, valueSchema }: SinkRecord): string {
-  return JSON.stringify(toPayload(valueSchema, value, { plainDecimals: true }));
-}
-
-export function csv(columns: readonly Column[], gzip: boolean): FileFormat {
-  const head = `${columns.map(({ name }) => name).join(',')}\n`;
-  const line = (record: SinkRecord): string =>
-    columns.map((column) => quoted(cellOf(record, column), column)).join(',');
-  return { extension: gzip ? 'csv.gz' : 'csv', begin: () => new Lines(head, line, gzip) };
-}
-
-function quoted(cell: Cell, { type }: Column): string {
-  if (cell === null) return '';
-  const text = type === 'timestamp' ? new Date(cell as number).toISOString() : String(cell);
-  return /[",\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
-}
-
-class Lines implements FileEncoder {
-  readonly #line: (record: SinkRecord) => string;
-  readonly #gzip: boolean;
+class LineEncoder implements FileEncoder {
+  memory = 0;
+  encoded = 0;
+  readonly #line: (record: SinkRecord) => string | Uint8Array;
+  readonly #gzipLevel: number | undefined;
+  /** A format produces either text or bytes, so one of these two is always empty. */
   #text: string;
+  #chunks: Uint8Array[] = [];
+  #count = 0;
 
-  constructor(head: string, line: (record: SinkRecord) => string, gzip: boolean) {
-    this.#text = head;
+  constructor(
+    header: string,
+    line: (record: SinkRecord) => string | Uint8Array,
+    gzipLevel: number | undefined,
+  ) {
+    this.#text = header;
     this.#line = line;
-    this.#gzip = gzip;
+    this.#gzipLevel = gzipLevel;
   }
 
   add(record: SinkRecord): void {
-    this.#text += `${this.#line(record)}\n`;
+    const line = this.#line(record);
+    if (typeof line === 'string') this.#text += line;
+    else this.#chunks.push(line);
+    this.memory += line.length;
+    this.#count++;
   }
 
-  drain(last: boolean): Uint8Array {
-    if (this.#text === '' || (this.#gzip && !last && this.#text.length < MEMBER_BYTES))
+  drain(mode: DrainMode): Uint8Array {
+    const level = this.#gzipLevel;
+    if (this.#count === 0 || (level !== undefined && mode === 'ready' && this.memory < MEMBER_BYTES))
       return new Uint8Array(0);
-    const bytes = utf8.encode(this.#text);
+    const plain = this.#chunks.length > 0 ? Buffer.concat(this.#chunks) : Buffer.from(this.#text);
+    const bytes = level === undefined ? plain : gzipSync(plain, { level });
+    this.encoded += this.#count;
     this.#text = '';
-    return this.#gzip ? gzipSync(bytes) : bytes;
+    this.#chunks = [];
+    this.#count = 0;
+    this.memory = 0;
+    return bytes;
   }
 }

@@ -1,65 +1,60 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ConnectorFailure, type SinkRecord } from '../connector.ts';
-import { ExactNumber } from '../data/exact-number.ts';
-import { type DataSchema, DECIMAL, TIMESTAMP } from '../data/schema.ts';
-import { archivePlan, ARCHIVE_SETTINGS } from './archive-settings.ts';
-import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
-import { checkSettings } from '../settings/check-settings.ts';
+import { DataError } from '../data/data-error.ts';
+import type { DataSchema, FieldSchema } from '../data/schema.ts';
+import { sinkRecord } from '../testing/open-sink.ts';
+import { csv } from './line-format.ts';
+import { type Compatibility, formatBySchema } from './schema-columns.ts';
 
-const record = (value: unknown, valueSchema?: DataSchema): SinkRecord => ({
-  topic: 'clicks',
-  partition: 0,
-  offset: 0,
-  timestamp: 0,
-  key: null,
-  value,
-  valueSchema,
-  headers: new Map() as never,
-});
+type Typed = readonly [schema: DataSchema | undefined, value: unknown];
 
-async function csvFormat(): Promise<(each: SinkRecord) => string> {
-  const problems: string[] = [];
-  const options = { of: 'x', providers: new Map(), withoutEffect: {} };
-  const settings = checkSettings(ARCHIVE_SETTINGS, { 'format.class': 'csv' }, options, problems);
-  assert.deepEqual(problems, []);
-  const { formatOf } = await archivePlan(settings, new NodeRandom());
-  return (each) => {
-    const file = formatOf(each).begin();
-    file.add(each);
-    return Buffer.from(file.drain(true)).toString();
-  };
+/** Returns the CSV files that the records go to. */
+function filesOf(compatibility: Compatibility, ...records: readonly Typed[]): string[] {
+  const formatOf = formatBySchema((table) => csv(table, { extension: '' }), compatibility);
+  const all = records.map(([valueSchema, value]) => ({ ...sinkRecord(0, null, value), valueSchema }));
+  return [...Map.groupBy(all, formatOf)].map(([format, group]) => {
+    const encoder = format.begin();
+    for (const record of group) encoder.add(record);
+    return Buffer.from(encoder.drain('end')).toString();
+  });
 }
 
-void test('the schema of a record names the columns of its file', async () => {
-  const fileOf = await csvFormat();
-  const fields = [
-    { field: 'page', type: 'string' },
-    { field: 'shop.country', type: 'string' },
-    { field: 'n', type: 'int32' },
-    { field: 'price', type: 'bytes', name: DECIMAL },
-    { field: 'at', type: 'int64', name: TIMESTAMP },
-    { field: 'raw', type: 'bytes' },
-    { field: 'buyer', type: 'struct', fields: [{ field: 'id', type: 'int64' }] },
-  ] as const;
-  const value = {
-    page: '/',
-    'shop.country': 'KR',
-    n: 7,
-    price: new ExactNumber('12.50'),
-    at: new Date(5),
-    raw: new Uint8Array([1, 2]),
-    buyer: { id: 1 },
-  };
-  assert.equal(
-    fileOf(record(value, { type: 'struct', fields })),
-    'page,shop_country,n,price,at,raw,buyer\n/,KR,7,12.50,1970-01-01T00:00:00.005Z,AQI=,"{""id"":1}"\n',
-  );
+const version = (number: number, ...fields: FieldSchema[]): DataSchema => ({
+  type: 'struct',
+  version: number,
+  fields,
+});
+const A = { field: 'a', type: 'int64' } as const;
+const B = { field: '이름', type: 'string', optional: true, default: 'none' } as const;
+
+void test('records with equal schemas share a file, and other schemas get their own', () => {
+  const records: Typed[] = [
+    [version(1, A), { a: 0 }],
+    [version(2, A, B), { a: 1, 이름: 'x' }],
+    [version(1, A), { a: 2 }],
+  ];
+  assert.deepEqual(filesOf('NONE', ...records), ['a\n0\n2\n', 'a,이름\n1,x\n']);
+  assert.deepEqual(filesOf('BACKWARD', ...records), ['a\n0\n', 'a,이름\n1,x\n2,none\n']);
 });
 
-void test('a value without a schema ends the connector; one whose schema has no fields is refused', async () => {
-  const fileOf = await csvFormat();
-  assert.throws(() => fileOf(record({ page: '/' })), ConnectorFailure);
-  for (const each of [record(null), record('text', { type: 'string' })])
-    assert.throws(() => fileOf(each), TypeError);
+void test('schema.compatibility does not drop a field or reinterpret a value', () => {
+  const micros = version(2, { ...A, name: 'avro.timestamp-micros' });
+  assert.equal(
+    filesOf('FORWARD', [version(1, A), { a: 0 }], [version(2, A, B), { a: 1, 이름: 'x' }]).length,
+    2,
+  );
+  assert.equal(filesOf('BACKWARD', [micros, { a: 0 }], [version(1, A), { a: 1 }]).length, 2);
+});
+
+void test('a value that is not a struct gets the column "value"', () => {
+  assert.deepEqual(filesOf('NONE', [{ type: 'string' }, 'text']), ['value\ntext\n']);
+});
+
+void test('a value without a schema or without fields is a record error', () => {
+  const records: Typed[] = [
+    [undefined, { a: 1 }],
+    [version(1, A), null],
+    [version(1), {}],
+  ];
+  for (const record of records) assert.throws(() => filesOf('NONE', record), DataError);
 });

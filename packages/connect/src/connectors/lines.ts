@@ -1,7 +1,11 @@
-// Values as lines at the end of one file: the first connector of everybody who learns Kafka Connect, whose settings it takes.
+// Sink `lines`: appends each value as a line to one file, like Kafka Connect's FileStreamSinkConnector.
+//
+// Invariants: lines are synced before their offsets are committed. A failed append leaves no partial line.
 
-import { appendFile } from 'node:fs/promises';
-import { defineSink } from '../connector.ts';
+import { open } from 'node:fs/promises';
+import { textLine } from '../archive/line-format.ts';
+import { DataError } from '../data/data-error.ts';
+import { ConnectorFailure, defineSink, RetriableError } from '../connector.ts';
 import { text, writablePath } from '../settings/setting.ts';
 
 export const lines = defineSink({
@@ -9,10 +13,53 @@ export const lines = defineSink({
   doc: 'each value as a line at the end of a file; after a crash some lines may be there twice, which `files` avoids',
   otherNames: ['org.apache.kafka.connect.file.FileStreamSinkConnector'],
   settings: { file: writablePath(text('the file, which is created if it is missing')) },
-  open: ({ settings }) => ({
-    async write(records) {
-      const values = records.map(({ value }) => (typeof value === 'string' ? value : JSON.stringify(value)));
-      await appendFile(settings.file, values.map((value) => `${value}\n`).join(''));
-    },
-  }),
+  open({ settings }) {
+    let queue = Promise.resolve();
+    return {
+      async write(records, { refuse }) {
+        let text = '';
+        for (const record of records)
+          try {
+            text += textLine(record);
+          } catch (error) {
+            if (!(error instanceof DataError)) throw error;
+            refuse(record, error);
+          }
+        const append = () => appendLines(settings.file, Buffer.from(text));
+        // Partitions write concurrently, and a failed append must not truncate another partition's lines.
+        await (queue = queue.then(append, append));
+      },
+    };
+  },
 });
+
+/** System errors that can go away without a config change. */
+const TEMPORARY: ReadonlySet<unknown> = new Set([
+  'ENOSPC',
+  'EDQUOT',
+  'EIO',
+  'EMFILE',
+  'ENFILE',
+  'ESTALE',
+  'EROFS',
+]);
+
+async function appendLines(path: string, bytes: Uint8Array): Promise<void> {
+  try {
+    await using file = await open(path, 'a');
+    const before = await file.stat();
+    try {
+      await file.appendFile(bytes);
+      // A device such as /dev/stdout cannot be synced or truncated.
+      if (before.isFile()) await file.datasync();
+    } catch (error) {
+      if (before.isFile()) await file.truncate(before.size);
+      throw error;
+    }
+  } catch (cause) {
+    const { code, message } = cause as NodeJS.ErrnoException;
+    if (code === undefined) throw cause;
+    const Failure = TEMPORARY.has(code) ? RetriableError : ConnectorFailure;
+    throw new Failure(`Cannot append to ${path} ("file"): ${message}`, { cause });
+  }
+}

@@ -7,7 +7,7 @@
 //
 // Invariants: a rejected record is done only after its dead letter was acknowledged.
 
-import { KafkaError, type Producer } from '@moldau/client';
+import { type Kafka, KafkaError, type Producer } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/consumer/record-source.ts';
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 import { isRetriableKafkaError, messageOf, type Patience, sentence, tryUntilDone } from './patience.ts';
@@ -27,7 +27,7 @@ export interface DeadLettersOptions {
   readonly name: string;
   readonly task: number;
   readonly settings: SinkSettings;
-  readonly producer: Producer;
+  readonly kafka: Kafka;
   readonly warn: (message: string) => void;
 }
 
@@ -50,13 +50,18 @@ const TOO_LARGE: ReadonlySet<string> = new Set([
 /** Error messages often quote the record, which can be as large as the topic allows. */
 const MAX_MESSAGE_LENGTH = 2000;
 const MAX_STACK_LENGTH = 4000;
+/** The client and the broker allow 65,536 headers, and the context headers need some of those. */
+const MAX_HEADERS = 65_500;
 
 export class DeadLetters {
   readonly #options: DeadLettersOptions;
+  readonly #producer: Producer;
   #count = 0;
+  #topicChecked = false;
 
   constructor(options: DeadLettersOptions) {
     this.#options = options;
+    this.#producer = options.kafka.producer();
   }
 
   /** Number of skipped records. */
@@ -87,6 +92,10 @@ export class DeadLetters {
     if (topic !== undefined) {
       const unsent = new Set(rejected);
       await tryUntilDone(patience, signal, async () => {
+        if (!this.#topicChecked)
+          await this.#createTopic(topic).catch((error: unknown) => {
+            throw sendFailure(topic, first, error);
+          });
         const results = await Promise.allSettled(
           [...unsent].map((each) => this.#send(topic, each).then(() => unsent.delete(each))),
         );
@@ -98,10 +107,28 @@ export class DeadLetters {
     this.#options.warn(`skipped the record of ${location(first.record)}${others}: ${why}`);
   }
 
+  /** Creates the topic with one partition, as Kafka Connect does, so that it works without automatic creation. */
+  async #createTopic(topic: string): Promise<void> {
+    const { kafka, settings } = this.#options;
+    const factor = settings['errors.deadletterqueue.topic.replication.factor'];
+    try {
+      await kafka.admin.topics.create({
+        topic,
+        partitions: 1,
+        ...(factor > 0 ? { replicationFactor: factor } : {}),
+      });
+    } catch (error) {
+      // A principal that may not create the topic may still be allowed to write to it.
+      if (!(error instanceof KafkaError && /^TOPIC_ALREADY_EXISTS$|_AUTHORIZATION_FAILED$/.test(error.code)))
+        throw error;
+    }
+    this.#topicChecked = true;
+  }
+
   async #send(topic: string, rejected: Refused): Promise<void> {
     for (let reduction = UNCHANGED; ;) {
       try {
-        await this.#options.producer.send(topic, this.#letter(rejected, reduction));
+        await this.#producer.send(topic, this.#letter(rejected, reduction));
         return;
       } catch (error) {
         const next = reduce(reduction, rejected.record, error);
@@ -126,11 +153,11 @@ export class DeadLetters {
     if (addKey) changes.push('key: was null');
     const value = truncate('value');
     if (dropTimestamp) changes.push(`timestamp: was ${record.timestamp}`);
-    const original: Header[] = [...record.headers];
+    const original = readableHeaders(record);
     let headerBytes = 0;
     const headers = original.filter((header) => (headerBytes += headerSize(header)) <= maxBytes);
-    if (headers.length < original.length)
-      changes.push(`headers: kept ${headers.length} of ${original.length}`);
+    if (headers.length < record.headers.size)
+      changes.push(`headers: kept ${headers.length} of ${record.headers.size}`);
     if (settings['errors.deadletterqueue.context.headers.enable']) {
       const stack = why instanceof Error ? (why.stack ?? '') : '';
       const context = {
@@ -163,9 +190,13 @@ function reduce(current: Reduction, record: RawRecord, error: unknown): Reductio
   if (code === 'INVALID_RECORD' && record.key === null && !current.addKey)
     return { ...current, addKey: true };
   if ((!TOO_LARGE.has(code) && code !== 'INVALID_RECORD') || current.maxBytes === 0) return undefined;
-  const headerBytes = [...record.headers].reduce((sum, header) => sum + headerSize(header), 0);
+  const headerBytes = readableHeaders(record).reduce((sum, header) => sum + headerSize(header), 0);
   const largest = Math.max(record.key?.length ?? 0, record.value?.length ?? 0, headerBytes, MAX_STACK_LENGTH);
   return { ...current, maxBytes: Math.floor(Math.min(current.maxBytes, largest) / 2) };
+}
+
+function readableHeaders({ headers }: RawRecord): Header[] {
+  return headers.size > MAX_HEADERS ? [] : [...headers];
 }
 
 function headerSize([name, value]: Header): number {

@@ -20,6 +20,10 @@ export const SINK_SETTINGS = {
     { default: 'none' },
   ),
   'errors.deadletterqueue.topic.name': optional(text('where such records go, with errors.tolerance=all')),
+  'errors.deadletterqueue.topic.replication.factor': whole(
+    "the replication factor with which that topic is created if it is missing; -1: the broker's default",
+    { default: -1, min: -1, max: 32_767 },
+  ),
   'errors.deadletterqueue.context.headers.enable': flag('whether they say why, in headers', {
     default: true,
   }),
@@ -42,7 +46,6 @@ export const SINK_WITHOUT_EFFECT: Readonly<Record<string, string>> = {
   'header.converter': 'headers are passed on as bytes',
   'errors.log.enable': 'what is passed over is always logged',
   'errors.log.include.messages': 'the place of the record is logged, not its content',
-  'errors.deadletterqueue.topic.replication.factor': "new topics have the broker's",
 };
 
 /** Kafka Connect's names for what we have by another one. */
@@ -66,8 +69,12 @@ export function sinkProblems(settings: SinkSettings): readonly string[] {
     problems.push(
       '"errors.deadletterqueue.topic.name" needs "errors.tolerance": all. Without it the first bad record ends the connector.',
     );
-  if (letters !== undefined && topics?.includes(letters) === true)
-    problems.push('"errors.deadletterqueue.topic.name" is one of "topics": it would read its own refusals.');
+  const matches = (name: string): boolean =>
+    pattern !== undefined && isPattern(pattern) && new RegExp(`^(?:${pattern})$`, 'u').test(name);
+  if (letters !== undefined && (topics?.includes(letters) === true || matches(letters)))
+    problems.push(
+      '"errors.deadletterqueue.topic.name" is one of "topics" or matches "topics.regex": the connector would read its own dead letters.',
+    );
   return problems;
 }
 

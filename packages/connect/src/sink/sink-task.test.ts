@@ -165,3 +165,17 @@ for (const [config, change] of [
     assert.equal(running.status[0]!.trouble, undefined);
     assert.match((await firstLetter(kafka)).headers.text('__connect.errors.truncated')!, change);
   });
+
+void test('the dead-letter topic is created although automatic creation is off', async () => {
+  await using broker = await startBroker({
+    topics: { clicks: 1 },
+    settings: { 'auto.create.topics.enable': false },
+  });
+  await using kafka = connect({ brokers: broker.brokers });
+  await send(kafka, 'a');
+  const write = (): Promise<void> => Promise.reject(new RecordError('bad value'));
+  const config = { ...TOLERANT, 'errors.deadletterqueue.topic.replication.factor': 1 };
+  await using running = await run(kafka, { write }, config);
+  await until(() => running.status[0]!.passedOver === 1 || running.status[0]!.state === 'failed');
+  assert.equal(running.status[0]!.state, 'running');
+});

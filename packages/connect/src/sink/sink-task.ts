@@ -101,7 +101,7 @@ export class SinkTask {
       name,
       task,
       settings,
-      producer: kafka.producer(),
+      kafka,
       warn: (message) => tell('warn', message),
     });
   }

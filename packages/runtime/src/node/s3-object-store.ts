@@ -20,7 +20,7 @@ import {
 } from '../object-store.ts';
 import { S3Error } from './s3-error.ts';
 import type { S3Requests } from './s3-requests.ts';
-import { elementsIn, textIn } from './s3-xml.ts';
+import { elementsIn, escapeXml, textIn } from './s3-xml.ts';
 
 /** As many as S3 takes in one request. */
 const MAX_REMOVED = 1000;
@@ -87,7 +87,7 @@ export class S3ObjectStore implements ObjectStore {
   async remove(keys: readonly string[]): Promise<void> {
     for (let from = 0; from < keys.length; from += MAX_REMOVED) {
       const some = keys.slice(from, from + MAX_REMOVED);
-      const objects = some.map((key) => `<Object><Key>${this.#keyOf(key)}</Key></Object>`);
+      const objects = some.map((key) => `<Object><Key>${escapeXml(this.#keyOf(key))}</Key></Object>`);
       const body = Buffer.from(`<Delete><Quiet>true</Quiet>${objects.join('')}</Delete>`);
       const headers = {
         'content-length': String(body.length),

@@ -164,10 +164,7 @@ export class S3Requests {
   async #signed(request: S3Request): Promise<{ path: string; headers: Record<string, string> }> {
     const { method, key, query = {} } = request;
     const { protocol, hostname, host, pathname } = this.#base;
-    const path =
-      key === undefined
-        ? pathname
-        : `${pathname.replace(/\/$/, '')}/${key.replaceAll('=', '%3D').replaceAll('+', '%2B')}`;
+    const path = key === undefined ? pathname : `${pathname.replace(/\/$/, '')}/${encodeKey(key)}`;
     const headers = { host, 'x-amz-content-sha256': 'UNSIGNED-PAYLOAD', ...request.headers };
     const toSign = { method, protocol, hostname, path, query, headers };
     const signed = await this.#signer.sign(toSign, this.#options.clock.now() + this.#aheadMs);
@@ -209,4 +206,11 @@ function reasonOf({ code, message }: NodeJS.ErrnoException): string {
   if (code === 'EPROTO') return 'no TLS is spoken there. Is it http:// and not https://?';
   // Several addresses were tried: the error has no message then.
   return message === '' ? String(code) : message;
+}
+
+/** Signature Version 4 percent-encodes everything except unreserved characters (RFC 3986) and slashes. */
+function encodeKey(key: string): string {
+  return encodeURIComponent(key)
+    .replaceAll('%2F', '/')
+    .replaceAll(/[!'()*]/g, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`);
 }

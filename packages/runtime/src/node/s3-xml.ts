@@ -19,3 +19,7 @@ export function textIn(xml: string, name: string): string | undefined {
     },
   );
 }
+
+export function escapeXml(text: string): string {
+  return text.replaceAll(/[<>&]/g, (char) => `&#${char.charCodeAt(0)};`);
+}

@@ -57,7 +57,7 @@ describe('a healthy store', () => {
 
   it('refuses keys that some store would not take', () => {
     const store = new SimulatedObjectStore();
-    for (const key of ['', '/a', 'a/', 'a//b', 'a b', 'é', '..', 'a/../b', './a', 'a'.repeat(901)]) {
+    for (const key of ['', '/a', 'a/', 'a//b', 'a\n', '\ud800', '..', 'a/../b', './a', 'a'.repeat(901)]) {
       assert.throws(() => store.put(key, []), /no key/, key);
     }
     assert.doesNotThrow(() => store.put('a/.b/..c/d.e-f_G', []));

@@ -1,16 +1,12 @@
-// Sink `hdfs`: an archive in Hadoop's file system.
+// Sink `hdfs`: writes an archive to HDFS.
 
 import { randomUUID } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
 import { Archive } from '../../archive/archive.ts';
-import {
-  ARCHIVE_SETTINGS,
-  ARCHIVE_WITHOUT_EFFECT,
-  archivePlan,
-  archiveProblems,
-} from '../../archive/archive-settings.ts';
+import { archivePlan } from '../../archive/archive-plan.ts';
+import { ARCHIVE_SETTINGS, ARCHIVE_SINK } from '../../archive/archive-settings.ts';
 import { defineSink } from '../../connector.ts';
 import { optional, secret, text, url, whole, writablePath } from '../../settings/setting.ts';
 import { firstLook } from '../../sink/first-look.ts';
@@ -19,8 +15,8 @@ import { WebHdfsStore } from './webhdfs-store.ts';
 
 export const hdfs = defineSink({
   name: 'hdfs',
-  knowsOffsets: true,
-  doc: 'keeps records in files of HDFS, each exactly once',
+  ...ARCHIVE_SINK,
+  doc: 'writes records to files in HDFS, exactly once',
   otherNames: [
     'io.confluent.connect.hdfs.HdfsSinkConnector',
     'io.confluent.connect.hdfs3.Hdfs3SinkConnector',
@@ -28,26 +24,51 @@ export const hdfs = defineSink({
   settings: {
     'hdfs.url': {
       ...url(
-        "where the namenode speaks WebHDFS, such as http://namenode:9870; or Knox's address with its prefix",
+        'the WebHDFS address of the NameNode, such as http://namenode:9870, or a Knox address with its prefix',
       ),
       kind: "WebHDFS's address, such as http://namenode:9870 (the namenode's web page is there, too)",
     },
-    'hadoop.user': optional(text('as whom files are written')),
-    'delegation.token': optional(secret(text('a token of Hadoop'))),
-    'connection.username': optional(text('who logs in at Knox')),
-    'connection.password': optional(secret(text('and with which password'))),
-    'topics.dir': text('the folder of the archive', { default: '/topics' }),
+    'hadoop.user': optional(text('the user that owns the files')),
+    'delegation.token': optional(secret(text('a Hadoop delegation token'))),
+    'connection.username': optional(text('the user name for Knox')),
+    'connection.password': optional(secret(text('the password for Knox'))),
+    'topics.dir': text('the directory of the archive', { default: '/topics' }),
     'staging.dir': writablePath(
       text('the local directory for files that are still being written', {
         default: join(tmpdir(), 'moldau-connect'),
       }),
     ),
-    'read.timeout.ms': whole('ms that an answer may take, one file included', { default: 120_000, min: 1 }),
+    'read.timeout.ms': whole('the timeout of a request, including the upload of one file', {
+      default: 120_000,
+      min: 1,
+    }),
     ...ARCHIVE_SETTINGS,
   },
-  withoutEffect: { ...ARCHIVE_WITHOUT_EFFECT, 'logs.dir': 'what is to be remembered lies in _moldau' },
-  check: archiveProblems,
-  batchSize: (settings) => Math.min(1000, settings['flush.size']),
+  withoutEffect: {
+    ...ARCHIVE_SINK.withoutEffect,
+    'logs.dir': 'the commit log is stored under _moldau in "topics.dir"',
+    'hadoop.conf.dir': 'WebHDFS needs no Hadoop configuration',
+    'hadoop.home': 'WebHDFS needs no Hadoop installation',
+    'hive.': 'Hive tables are not created',
+    'confluent.': 'no license is needed',
+  },
+  unsupported: {
+    'topic.capture.groups.regex': '"topics.dir" has no placeholders',
+    'connect.hdfs.': 'there is no Kerberos support. Use "delegation.token" or Knox',
+  },
+  mustBeOff: {
+    'hive.integration': 'Hive tables are not created. Define an external table on "topics.dir"',
+    'hdfs.authentication.kerberos': 'there is no Kerberos support. Use "delegation.token" or Knox',
+  },
+  check(settings, given) {
+    const placeholder = /\$\{.*?\}/.exec(settings['topics.dir'])?.[0];
+    return [
+      ...ARCHIVE_SINK.check(settings, given),
+      ...(placeholder === undefined
+        ? []
+        : [`"topics.dir" has the placeholder ${placeholder}, which is not supported.`]),
+    ];
+  },
   async open({ settings, clock, random, tell }) {
     const user = settings['hadoop.user'];
     const token = settings['delegation.token'];
@@ -73,7 +94,7 @@ export const hdfs = defineSink({
       disk: new NodeDisk(),
       clock,
       newId: randomUUID,
-      ...(await archivePlan(settings, random)),
+      ...(await archivePlan(settings, { clock, random })),
     });
   },
 });

@@ -42,7 +42,7 @@ async function hadoop(
       case 'DELETE':
         return json(200, { boolean: files.delete(path) });
       case 'GETFILESTATUS':
-        return files.has(path) ? json(200, {}) : missing();
+        return files.has(path) ? json(200, { FileStatus: { length: files.get(path)!.length } }) : missing();
       case 'OPEN':
         return files.has(path) ? void response.end(files.get(path)) : missing();
       case 'LISTSTATUS': {
@@ -78,17 +78,21 @@ void test('brings files, gives them names once, and claims a name for one alone'
   t.after(() => rmSync(staging, { recursive: true }));
   const store = storeOf(url);
   writeFileSync(join(staging, 'grown'), 'records');
-  await store.upload(join(staging, 'grown'), '_moldau/draft');
+  await store.upload(join(staging, 'grown'), '_moldau/draft', 7);
+  await assert.rejects(store.upload(join(staging, 'grown'), '_moldau/short', 8), /7 bytes instead of 8/);
   await store.move('_moldau/draft', 'clicks/day=1/a+b.jsonl');
   await store.move('_moldau/draft', 'clicks/day=1/a+b.jsonl');
   assert.equal(files.get('/topics/clicks/day=1/a+b.jsonl')!.toString(), 'records');
-  await assert.rejects(store.move('_moldau/none', 'clicks/none'), /does not give _moldau\/none the name/);
+  await assert.rejects(store.move('_moldau/none', 'clicks/none'), /did not rename _moldau\/none/);
   assert.equal(await store.claim('_moldau/0.json', Buffer.from('one')), true);
   assert.equal(await store.claim('_moldau/0.json', Buffer.from('two')), false);
   assert.equal(Buffer.from(await store.read('_moldau/0.json')).toString(), 'one');
   assert.deepEqual(await store.list('_moldau'), ['0.json']);
   assert.deepEqual(await store.list('nowhere'), []);
-  await assert.rejects(store.read('nothing'), /HDFS, asked for \/topics\/nothing: no \/topics\/nothing/);
+  await assert.rejects(
+    store.read('nothing'),
+    /HDFS request for \/topics\/nothing failed: no \/topics\/nothing/,
+  );
 });
 
 void test('says who does not answer', async () => {

@@ -1,129 +1,166 @@
-// An archive in HDFS, over WebHDFS: plain HTTP, which every Hadoop speaks since version 1, also behind Knox.
+// Stores an archive in HDFS through the WebHDFS REST API, directly or behind Knox.
 //
-//     CREATE ──307──> a datanode takes the bytes          RENAME: atomic, and refused where there is a file of that name already
+//     CREATE ──307──> a DataNode receives the bytes          RENAME is atomic, and fails if the target exists
 //
-// Must stay true: a file gets its name when it is whole; of two who claim a name the one whose RENAME succeeds has it.
+// Invariants: a file is renamed only after its length was verified. Of two workers that claim a name, the one
+// whose RENAME succeeds owns it.
 
 import { openAsBlob } from 'node:fs';
 import { randomUUID } from 'node:crypto';
-import type { FileStore } from '../../archive/file-store.ts';
-import { RetriableError } from '../../connector.ts';
-import { type HttpTarget, refuseLogin, request } from '../http-request.ts';
+import { checkSize, type FileStore, IncompleteFile } from '../../archive/file-store.ts';
+import { ConnectorFailure, RetriableError } from '../../connector.ts';
+import { type HttpTarget, refuseLogin, request, unreachable } from '../http-request.ts';
 import { sendFile } from './send-file.ts';
 
 export interface WebHdfsOptions {
-  /** With `/webhdfs/v1` at its end. */
+  /** Ends with `/webhdfs/v1`. */
   readonly url: string;
-  /** Of the archive, with `/` in front. */
+  /** Absolute path of the archive. */
   readonly folder: string;
-  /** `user.name`, `delegation`: with each request. */
+  /** Query parameters of every request: `user.name` and `delegation`. */
   readonly login: Readonly<Record<string, string>>;
   readonly target: HttpTarget;
 }
 
-interface Asked {
+interface Operation {
   readonly method: 'GET' | 'PUT' | 'DELETE';
   readonly path: string;
   readonly op: string;
-  readonly more?: Readonly<Record<string, string>>;
+  readonly query?: Readonly<Record<string, string>>;
 }
+
+interface Reply {
+  readonly status: number;
+  readonly location?: string | null;
+  readonly body: Buffer;
+}
+
+/** Exceptions that a retry cannot fix. WebHDFS also returns 403 for temporary ones, such as safe mode. */
+const PERMANENT =
+  /"exception"\s*:\s*"(?:AccessControl|Security|InvalidPath|IllegalArgument|ParentNotDirectory|PathComponentTooLong)Exception"/;
 
 export class WebHdfsStore implements FileStore {
   readonly #options: WebHdfsOptions;
-  readonly #folders = new Set<string>();
 
   constructor(options: WebHdfsOptions) {
     this.#options = options;
   }
 
-  async upload(staged: string, to: string): Promise<void> {
-    await this.#create(to, await openAsBlob(staged));
+  async upload(staged: string, to: string, bytes: number): Promise<void> {
+    const content = await openAsBlob(staged).catch((cause: unknown) => {
+      throw new IncompleteFile(`The staging file ${staged} cannot be read.`, { cause });
+    });
+    checkSize(staged, content.size, bytes);
+    await this.#create(to, content);
   }
 
   async move(from: string, to: string): Promise<void> {
     if (await this.#rename(from, to)) return;
-    // Done before, by us or by whoever had the partition.
-    if ((await this.#exists(to)) && !(await this.#exists(from))) return;
-    throw new RetriableError(`HDFS does not give ${from} the name ${to}`);
+    if ((await this.#length(to)) === undefined)
+      throw new RetriableError(`HDFS did not rename ${from} to ${to}`);
+    // An earlier attempt, or the partition's next owner, may have renamed it.
+    if ((await this.#length(from)) === undefined) return;
+    throw new ConnectorFailure(
+      `HDFS already has ${this.#absolute(to)}, which this connector did not write. Remove it, or change "topics.dir".`,
+    );
   }
 
   async claim(path: string, content: Uint8Array): Promise<boolean> {
     const draft = `${path}.${randomUUID()}.draft`;
     await this.#create(draft, new Blob([content as Uint8Array<ArrayBuffer>]));
     if (await this.#rename(draft, path)) return true;
-    if (!(await this.#exists(path))) throw new RetriableError(`HDFS does not give ${draft} the name ${path}`);
+    if ((await this.#length(path)) === undefined)
+      throw new RetriableError(`HDFS did not rename ${draft} to ${path}`);
     await this.remove([draft]);
     return false;
   }
 
   async read(path: string): Promise<Uint8Array> {
-    const response = await this.#ask({ method: 'GET', path, op: 'OPEN' });
-    return new Uint8Array(await (await this.#good(response, path)).arrayBuffer());
+    return this.#check(await this.#send({ method: 'GET', path, op: 'OPEN' }), path);
   }
 
-  async list(folder: string): Promise<readonly string[]> {
-    const response = await this.#ask({ method: 'GET', path: folder, op: 'LISTSTATUS' });
-    if (response.status === 404) return [];
-    const said = (await (await this.#good(response, folder)).json()) as {
-      FileStatuses: { FileStatus: { pathSuffix: string }[] };
-    };
-    return said.FileStatuses.FileStatus.map(({ pathSuffix }) => pathSuffix);
+  async list(directory: string): Promise<readonly string[]> {
+    const listing = await this.#json<{ FileStatuses: { FileStatus: { pathSuffix: string }[] } }>({
+      method: 'GET',
+      path: directory,
+      op: 'LISTSTATUS',
+    });
+    return listing?.FileStatuses.FileStatus.map(({ pathSuffix }) => pathSuffix) ?? [];
   }
 
   async remove(paths: readonly string[]): Promise<void> {
-    for (const path of paths)
-      await this.#good(await this.#ask({ method: 'DELETE', path, op: 'DELETE' }), path);
+    for (const path of paths) await this.#json({ method: 'DELETE', path, op: 'DELETE' });
   }
 
-  async #exists(path: string): Promise<boolean> {
-    const response = await this.#ask({ method: 'GET', path, op: 'GETFILESTATUS' });
-    if (response.status === 404) return false;
-    await this.#good(response, path);
-    return true;
+  /** Returns undefined if the file is missing. */
+  async #length(path: string): Promise<number | undefined> {
+    const status = await this.#json<{ FileStatus: { length: number } }>({
+      method: 'GET',
+      path,
+      op: 'GETFILESTATUS',
+    });
+    return status?.FileStatus.length;
   }
 
   async #rename(from: string, to: string): Promise<boolean> {
-    const folder = to.slice(0, to.lastIndexOf('/'));
-    if (!this.#folders.has(folder)) {
-      await this.#good(await this.#ask({ method: 'PUT', path: folder, op: 'MKDIRS' }), folder);
-      this.#folders.add(folder);
-    }
-    const destination = this.#pathOf(to);
-    const response = await this.#ask({ method: 'PUT', path: from, op: 'RENAME', more: { destination } });
-    if (response.status === 404) return false;
-    return ((await (await this.#good(response, from)).json()) as { boolean: boolean }).boolean;
+    await this.#json({ method: 'PUT', path: to.slice(0, to.lastIndexOf('/')), op: 'MKDIRS' });
+    const query = { destination: this.#absolute(to) };
+    const result = await this.#json<{ boolean: boolean }>({ method: 'PUT', path: from, op: 'RENAME', query });
+    return result?.boolean === true;
   }
 
   async #create(path: string, content: Blob): Promise<void> {
-    const asked = { method: 'PUT', path, op: 'CREATE', more: { overwrite: 'true' } } as const;
-    const response = await this.#ask(asked, { redirect: 'manual' });
-    const place = response.headers.get('location');
-    if (response.status !== 307 || place === null) await this.#good(response, path, 'names no datanode');
-    const { target } = this.#options;
-    const stored = await sendFile(target, place!, content);
-    if (stored.status !== 201) await this.#good(stored, path, `answers ${stored.status} to its bytes`);
+    const redirect = await this.#send(
+      { method: 'PUT', path, op: 'CREATE', query: { overwrite: 'true' } },
+      'manual',
+    );
+    if (redirect.status !== 307 || typeof redirect.location !== 'string') throw this.#error(redirect, path);
+    const response = await sendFile(this.#options.target, redirect.location, content);
+    this.#check({ status: response.status, body: Buffer.from(await response.arrayBuffer()) }, path);
+    checkSize(this.#absolute(path), (await this.#length(path)) ?? 0, content.size);
   }
 
-  #pathOf(path: string): string {
-    return `${this.#options.folder}/${path}`;
+  #absolute(path: string): string {
+    return `${this.#options.folder.replace(/\/$/, '')}/${path}`;
   }
 
-  async #ask({ method, path, op, more = {} }: Asked, init: RequestInit = {}): Promise<Response> {
+  /** Returns undefined for status 404. */
+  async #json<T>(operation: Operation): Promise<T | undefined> {
+    const reply = await this.#send(operation);
+    if (reply.status === 404) return undefined;
+    const text = this.#check(reply, operation.path).toString();
+    try {
+      return JSON.parse(text) as T;
+    } catch {
+      throw this.#error(reply, operation.path);
+    }
+  }
+
+  async #send(
+    { method, path, op, query = {} }: Operation,
+    redirect: 'follow' | 'manual' = 'follow',
+  ): Promise<Reply> {
     const { url, login, target } = this.#options;
-    const query = new URLSearchParams({ op, ...login, ...more }).toString();
-    const place = this.#pathOf(path).split('/').map(encodeURIComponent).join('/');
-    const response = await request(target, `${url}${place}?${query}`, { method, ...init });
+    const search = new URLSearchParams({ op, ...login, ...query }).toString();
+    const encoded = this.#absolute(path).split('/').map(encodeURIComponent).join('/');
+    const response = await request(target, `${url}${encoded}?${search}`, { method, redirect });
     if (response.status === 401)
       refuseLogin(target, response, '"hadoop.user", "delegation.token" or "connection.password"');
-    return response;
+    const body = await response.arrayBuffer().catch((error: unknown) => {
+      throw unreachable(target, url, false, error);
+    });
+    return { status: response.status, location: response.headers.get('location'), body: Buffer.from(body) };
   }
 
-  /** @throws Error with Hadoop's reason. `otherwise`: what is wrong though the status is good */
-  async #good(response: Response, path: string, otherwise?: string): Promise<Response> {
-    if (response.ok && otherwise === undefined) return response;
-    const said = await response.text();
-    const reason = /"message"\s*:\s*"((?:[^"\\]|\\.)*)"/.exec(said)?.[1]?.split('\\n')[0];
-    const what = reason ?? otherwise ?? `answers ${response.status}: ${said.slice(0, 200)}`;
-    throw new RetriableError(`HDFS, asked for ${this.#pathOf(path)}: ${what}`);
+  #check(reply: Reply, path: string): Buffer {
+    if (reply.status >= 200 && reply.status < 300) return reply.body;
+    throw this.#error(reply, path);
+  }
+
+  #error({ status, body }: Reply, path: string): Error {
+    const text = body.toString();
+    const reason = /"message"\s*:\s*"((?:[^"\\]|\\.)*)"/.exec(text)?.[1]?.split('\\n')[0];
+    const message = `HDFS request for ${this.#absolute(path)} failed: ${reason ?? `status ${status}: ${text.slice(0, 200)}`}`;
+    return PERMANENT.test(text) ? new ConnectorFailure(message) : new RetriableError(message);
   }
 }

@@ -1,10 +1,10 @@
-// An archive in a bucket. An object has no second name: what is renamed elsewhere is written again here, whole, and seen when it is there.
+// Stores an archive in a bucket. Objects cannot be renamed, so a move copies the object and deletes the original.
 //
-// Must stay true: of two who claim a name the store lets one succeed (a conditional write); an object is never written with other bytes than before.
+// Invariants: a conditional write lets only one worker claim a name. A key is never written with different bytes.
 
 import type { Disk, ObjectStore } from '@moldau/runtime';
 import { ObjectStoreError } from '@moldau/runtime';
-import type { FileStore } from '../../archive/file-store.ts';
+import { checkSize, type FileStore } from '../../archive/file-store.ts';
 
 export class BucketStore implements FileStore {
   readonly #disk: Disk;
@@ -15,11 +15,15 @@ export class BucketStore implements FileStore {
     this.#bucket = bucket;
   }
 
-  async upload(staged: string, to: string): Promise<void> {
+  async upload(staged: string, to: string, bytes: number): Promise<void> {
     const file = await this.#disk.open(staged, { mode: 'read' });
     try {
       const content = new Uint8Array(await file.size());
-      await file.read(content, 0);
+      let size = 0;
+      for (let length = 1; length > 0 && size < content.length; size += length)
+        length = await file.read(content.subarray(size), size);
+      checkSize(staged, size, bytes);
+      // The store verifies the upload's checksum.
       await this.#bucket.put(to, [content]);
     } finally {
       await file.close();
@@ -31,7 +35,7 @@ export class BucketStore implements FileStore {
     try {
       content = await this.#bucket.get(from);
     } catch (error) {
-      // Done before, by us or by whoever had the partition.
+      // An earlier attempt, or the partition's next owner, may have moved it.
       const gone = error instanceof ObjectStoreError && error.code === 'NOT_FOUND';
       if (gone && (await this.#bucket.list(to)).some(({ key }) => key === to)) return;
       throw error;
@@ -54,13 +58,13 @@ export class BucketStore implements FileStore {
     return this.#bucket.get(path);
   }
 
-  async list(folder: string): Promise<readonly string[]> {
+  async list(directory: string): Promise<readonly string[]> {
     const names: string[] = [];
     let after: string | undefined;
     for (;;) {
-      const page = await this.#bucket.list(`${folder}/`, after);
+      const page = await this.#bucket.list(`${directory}/`, after);
       if (page.length === 0) return names;
-      names.push(...page.map(({ key }) => key.slice(folder.length + 1)));
+      names.push(...page.map(({ key }) => key.slice(directory.length + 1)));
       after = page.at(-1)!.key;
     }
   }

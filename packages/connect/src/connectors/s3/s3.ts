@@ -1,4 +1,4 @@
-// Sink `s3`: an archive in a bucket of Amazon S3, or of what speaks like it.
+// Sink `s3`: writes an archive to Amazon S3 or a compatible object store.
 
 import { randomUUID } from 'node:crypto';
 import { tmpdir } from 'node:os';
@@ -6,14 +6,10 @@ import { join } from 'node:path';
 import { type ObjectStore, ObjectStoreError } from '@moldau/runtime';
 import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
 import { Archive } from '../../archive/archive.ts';
-import {
-  ARCHIVE_SETTINGS,
-  ARCHIVE_WITHOUT_EFFECT,
-  archivePlan,
-  archiveProblems,
-} from '../../archive/archive-settings.ts';
+import { archivePlan } from '../../archive/archive-plan.ts';
+import { ARCHIVE_SETTINGS, ARCHIVE_SINK } from '../../archive/archive-settings.ts';
 import { ConnectorFailure, defineSink, RetriableError } from '../../connector.ts';
-import { choice, optional, secret, text, url, whole, writablePath } from '../../settings/setting.ts';
+import { anyText, choice, optional, secret, text, url, whole, writablePath } from '../../settings/setting.ts';
 import { firstLook } from '../../sink/first-look.ts';
 import { sentence } from '../../sink/patience.ts';
 import { BucketStore } from './bucket-store.ts';
@@ -22,38 +18,81 @@ const CURE = 'Check "s3.bucket.name", "store.url", "aws.access.key.id" and "aws.
 
 export const s3 = defineSink({
   name: 's3',
-  knowsOffsets: true,
-  doc: 'keeps records in objects of a bucket, each exactly once',
+  ...ARCHIVE_SINK,
+  doc: 'writes records to objects in a bucket, exactly once',
   otherNames: ['io.confluent.connect.s3.S3SinkConnector'],
   settings: {
-    's3.bucket.name': text('the bucket; it is made where it is missing'),
-    'topics.dir': text('the folder of the archive in it', { default: 'topics' }),
-    's3.region': optional(text('where the bucket is, if it cannot be found out')),
-    'store.url': optional(url("where a store answers that is not Amazon's")),
-    'aws.access.key.id': optional(text("who asks; without it as Amazon's own programs find it out")),
-    'aws.secret.access.key': optional(secret(text('and with which key'))),
+    's3.bucket.name': text("the bucket. It is created if it is missing, except under Confluent's class name"),
+    'topics.dir': anyText('the key prefix of the archive', { default: 'topics' }),
+    's3.credentials.provider.class': choice(
+      'the source of credentials without aws.access.key.id',
+      ['default'],
+      {
+        default: 'default',
+        others: {
+          'com.amazonaws.auth.DefaultAWSCredentialsProviderChain': 'default',
+          'software.amazon.awssdk.auth.credentials.DefaultCredentialsProvider': 'default',
+        },
+      },
+    ),
+    's3.region': optional(text('the region of the bucket. Default: discovered')),
+    'store.url': optional(url('the endpoint of an S3-compatible store')),
+    'aws.access.key.id': optional(text('the access key id. Default: the AWS credential provider chain')),
+    'aws.secret.access.key': optional(secret(text('the secret access key'))),
     'staging.dir': writablePath(
       text('the local directory for files that are still being written', {
         default: join(tmpdir(), 'moldau-connect'),
       }),
     ),
     ...ARCHIVE_SETTINGS,
-    's3.compression.type': choice('gzip: as gzip=true', ['none', 'gzip'], { default: 'none' }),
-    // One is in memory when it is sent.
-    'flush.bytes': whole('bytes after which an object ends', { default: 33_554_432, min: 1 }),
+    's3.compression.type': choice('gzip has the same effect as gzip=true', ['none', 'gzip'], {
+      default: 'none',
+    }),
+    's3.compression.level': whole('the gzip level; -1 is the default of zlib', {
+      default: -1,
+      min: -1,
+      max: 9,
+    }),
+    // An object is uploaded from memory.
+    'flush.bytes': whole('object size at which the objects are published, in bytes', {
+      default: 33_554_432,
+      min: 1,
+    }),
   },
   withoutEffect: {
-    ...ARCHIVE_WITHOUT_EFFECT,
-    's3.part.size': 'an object is written in one piece',
-    'schema.compatibility': 'records with other columns go to other files',
+    ...ARCHIVE_SINK.withoutEffect,
+    's3.part.size': 'an object is uploaded in one request. See "flush.bytes"',
+    's3.part.retries': 'see "errors.retry.timeout"',
+    's3.retry.backoff.ms': 'see "retry.backoff.ms"',
+    's3.elastic.buffer.': 'objects are staged on the local disk',
+    's3.http.send.expect.continue': 'the header is never sent',
+    's3.send.digest': 'every upload has a CRC32 checksum',
+    's3.path.style.access.enabled': 'path style is used with "store.url", and virtual hosts with Amazon',
+    'keys.format.class': 'keys are not stored',
+    'headers.format.class': 'headers are not stored',
   },
+  unsupported: {
+    's3.ssea.name': "set the bucket's default encryption instead",
+    's3.sse.': "set the bucket's default encryption instead",
+    's3.acl.canned': 'use a bucket policy instead',
+    's3.proxy.': 'requests are sent directly',
+    's3.credentials.provider.': 'set "aws.access.key.id", or configure the role in the AWS profile',
+  },
+  mustBeOff: {
+    'store.kafka.keys': 'add @key to "columns" instead',
+    'store.kafka.headers': 'headers are not stored',
+    's3.object.tagging': 'objects are not tagged',
+    's3.wan.mode': 'set "store.url" to the accelerated endpoint instead',
+    's3.schema.partition.affix.type': 'paths do not include the schema name',
+  },
+  warnings: (settings) =>
+    ARCHIVE_SINK.warnings({ ...settings, gzip: settings.gzip || settings['s3.compression.type'] === 'gzip' }),
   check(settings, given) {
-    const problems = [...archiveProblems(settings, given)];
+    const problems = [...ARCHIVE_SINK.check(settings, given)];
     if ((settings['aws.access.key.id'] === undefined) !== (settings['aws.secret.access.key'] === undefined))
       problems.push('"aws.access.key.id" and "aws.secret.access.key" belong together: give both or none.');
     return problems;
   },
-  batchSize: (settings) => Math.min(1000, settings['flush.size']),
   async open({ settings, clock, random, tell }) {
     const { openBucket } = await import('@moldau/runtime/node/open-bucket.ts');
     const [accessKeyId, secretAccessKey] = [settings['aws.access.key.id'], settings['aws.secret.access.key']];
@@ -63,6 +102,7 @@ export const s3 = defineSink({
         bucket: `s3://${settings['s3.bucket.name']}/${folder}`,
         endpoint: settings['store.url'],
         region: settings['s3.region'],
+        isInUse: settings['file.conventions'] === 'confluent-s3',
         clock,
         random,
         ...(accessKeyId === undefined
@@ -81,12 +121,12 @@ export const s3 = defineSink({
     const gzip = settings.gzip || settings['s3.compression.type'] === 'gzip';
     return new Archive({
       store: async () => new BucketStore(disk, await (bucket ??= find())),
-      closeStore: async () => (await bucket)?.close(),
+      closeStore: async () => (await bucket?.catch(() => undefined))?.close(),
       stagingParent: settings['staging.dir'],
       disk,
       clock,
       newId: randomUUID,
-      ...(await archivePlan({ ...settings, gzip }, random)),
+      ...(await archivePlan({ ...settings, gzip }, { clock, random }, settings['s3.compression.level'])),
     });
   },
 });
