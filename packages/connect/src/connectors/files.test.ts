@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { connect, json, string, topic } from '@moldau/client';
 import { startBroker, type TestBroker } from '@moldau/testing';
+import { parquetReadObjects } from 'hyparquet';
 import { runConnectors, type RunningConnectors } from '../run-connectors.ts';
 
 const clicks = topic('clicks', { key: string(), value: json<{ n: number }>() });
@@ -101,4 +102,29 @@ void test('says so when the topic was deleted and recreated, rather than take ne
     /has clicks-0 up to offset 20, but the topic ends at 5: it was deleted and recreated/,
   );
   await second.close();
+});
+
+void test('a number that Parquet cannot hold costs one record, not the file', async (t) => {
+  await using broker = await startBroker({ topics: { clicks: 1 } });
+  await using kafka = connect({ brokers: broker.brokers });
+  const folder = folderFor(t);
+  const amounts = Array.from({ length: 501 }, (_, n) => (n === 250 ? '18446744073709551611' : n));
+  await kafka.producer().sendMany(
+    'clicks',
+    amounts.map((amount) => ({ value: `{"amount":${amount}}` })),
+  );
+  const config = { 'format.class': 'parquet', columns: 'amount:long' };
+  const strict = await archive(broker, folder, config);
+  await strict.ended();
+  await strict.close();
+  assert.match(strict.status[0]!.trouble!, /offset 250.*"amount".*outside the range of int64/);
+  assert.deepEqual(await kafka.admin.groups.committed('connect-archive'), []);
+  assert.deepEqual(globSync('clicks/*', { cwd: folder }), []);
+
+  const tolerant = await archive(broker, folder, { ...config, 'errors.tolerance': 'all' });
+  await until(() => tolerant.status[0]!.records === 501);
+  await tolerant.close();
+  const file = new Uint8Array(readFileSync(join(folder, 'clicks/clicks+0+0000000000+0000000500.parquet')))
+    .buffer;
+  assert.deepEqual([(await parquetReadObjects({ file })).length, tolerant.status[0]!.passedOver], [500, 1]);
 });

@@ -11,6 +11,7 @@ import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
 import { testBucket } from '@moldau/runtime/testing/test-bucket.ts';
 import { startBroker } from '@moldau/testing';
 import { runConnectors } from '../../run-connectors.ts';
+import { bring, openSink, sinkRecord } from '../../testing/open-sink.ts';
 
 const place = await testBucket('sink');
 const staging = mkdtempSync(join(tmpdir(), 'moldau-s3-'));
@@ -59,4 +60,39 @@ void test('keeps each record once, over two runs, in folders by hour', { skip: p
   ]);
   assert.match(Buffer.from(await store.get(keys[1]!)).toString(), /^"other 0"\n[^]*"other 6"\n$/);
   store.close();
+});
+
+void test('stores partition values with spaces and other characters', { skip: place.missing }, async (t) => {
+  const { bucket, endpoint, credentials } = place.options;
+  const [, name, prefix] = /^s3:\/\/([^/]+)\/(.*)$/.exec(bucket)!;
+  const sink = await openSink({
+    'connector.class': 'io.confluent.connect.s3.S3SinkConnector',
+    's3.bucket.name': name,
+    'topics.dir': `${prefix}/fields`,
+    'store.url': endpoint,
+    'aws.access.key.id': credentials!.accessKeyId,
+    'aws.secret.access.key': credentials!.secretAccessKey,
+    'staging.dir': staging,
+    'partitioner.class': 'io.confluent.connect.storage.partitioner.FieldPartitioner',
+    'partition.field.name': 'city',
+  });
+  const cities = ['../x', 'New York', 'a&b (<c>)!+~', '서울', 'x'.repeat(300)];
+  const records = cities.map((city, offset) => sinkRecord(offset, null, { city }));
+  const rejected = await bring(
+    await sink.openPartition({ topic: 'clicks', partition: 0 }, t.signal),
+    records,
+  );
+  await sink.close?.();
+  assert.match(rejected.join('\n'), /^4: .*longer than 255 bytes\.$/);
+  const store = await openBucket({ ...place.options, clock: new NodeClock(), random: new NodeRandom() });
+  t.after(() => store.close());
+  const keys = (await store.list('fields/clicks/')).map(({ key }) => key);
+  assert.deepEqual(
+    keys,
+    ['..%2Fx', ...cities.slice(1, 4)].map(
+      (city, n) => `fields/clicks/city=${city}/clicks+0+000000000${n}.json`,
+    ),
+  );
+  await store.remove(keys);
+  assert.deepEqual(await store.list('fields/clicks/'), []);
 });
