@@ -138,6 +138,8 @@ export interface SinkDefinition<S extends Settings = Settings> {
   readonly withoutEffect?: Readonly<Record<string, string>>;
   /** Like `withoutEffect`, for configs that are rejected because ignoring them would change the result. */
   readonly unsupported?: Readonly<Record<string, string>>;
+  /** Like `unsupported`, for features that a config may turn off with `false` or `none`. */
+  readonly mustBeOff?: Readonly<Record<string, string>>;
   /** Returns the defaults that depend on the class name or on other configs, as raw config values. */
   defaults?(given: GivenSettings): GivenSettings;
   /** Returns sentences about valid configs that have no effect in this combination. */

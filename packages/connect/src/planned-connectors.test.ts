@@ -69,12 +69,19 @@ void test('finds what no single setting tells', async () => {
   const [none, ...more] = await problems({
     a: { 'connector.class': 'hook', url: 'http://x' },
     b: { ...HOOK, ...letters },
-    c: { 'connector.class': 'files', topics: 'x', folder: 'x', 'format.class': 'csv', 'path.format': 'QQ' },
+    c: {
+      'connector.class': 'files',
+      topics: 'x',
+      folder: 'x',
+      'format.class': 'csv',
+      'partitioner.class': 'time',
+      'path.format': 'QQ',
+    },
   });
   assert.match(none!, /a: either "topics" or "topics.regex"/);
   assert.match(more[0]!, /b: "errors.deadletterqueue.topic.name" needs "errors.tolerance": all/);
   assert.match(more[1]!, /c: "columns" is missing/);
-  assert.match(more[2]!, /c: "path.format": "Q" means nothing/);
+  assert.match(more[2]!, /c: "path.format": "QQ" is not supported/);
 });
 
 void test('shows no secrets, of misspelt names neither', () => {

@@ -138,6 +138,8 @@ void test('a config that cannot be applied is rejected or reported', async () =>
     [{ ...HDFS, 'hive.integration': true }, /"hive.integration" is not supported/],
   ] as const)
     await assert.rejects(plan(config), message);
+  const rpc = await plan({ ...HDFS, 'hdfs.url': 'hdfs://namenode:8020' });
+  assert.match(rpc.warnings, /WebHDFS at http:\/\/namenode:9870 is used/);
   assert.equal((await plan({ ...S3, 'store.kafka.keys': false })).warnings, '');
   assert.match((await plan({ ...S3, 'path.format': 'YYYY' })).warnings, /"path.format" has no effect/);
 });

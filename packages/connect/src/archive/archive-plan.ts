@@ -76,7 +76,7 @@ async function selectFormat(
       const options = { codec: settings['parquet.codec'], codecInName: conventions === 'confluent-s3' };
       return withColumns((each) => parquet(each, options));
     }
-    case 'avro': {
+    default: {
       const { avro } = await import('./avro-format.ts');
       const options = { codec: settings['avro.codec'], randomBytes: (count: number) => random.bytes(count) };
       return withColumns((each) => avro(each, options));
@@ -107,7 +107,7 @@ function createPartitioner(
       return byTime({ pattern: HOURLY, durationMs: 3_600_000, zone }, extract);
     case 'daily':
       return byTime({ pattern: DAILY, durationMs: 86_400_000, zone }, extract);
-    case 'time': {
+    default: {
       const durationMs = Math.max(1, settings['partition.duration.ms'] ?? 1);
       return byTime({ pattern: settings['path.format'] ?? HOURLY, durationMs, zone }, extract);
     }

@@ -179,6 +179,8 @@ export const ARCHIVE_SINK = {
 
 /** True if the values will be JSON without a schema. */
 function isSchemalessJson(given: GivenSettings): boolean {
+  // A config for Kafka Connect often relies on the worker's converter, which is unknown here.
+  if (given['value.converter'] === undefined && given['file.conventions'] !== undefined) return false;
   const converter = settingText(given['value.converter'] ?? 'json') ?? '';
   const envelope = given['value.converter.schemas.enable'] ?? converter !== 'json';
   return /(?:^json|\.JsonConverter)$/.test(converter) && settingText(envelope)?.toLowerCase() !== 'true';
@@ -200,6 +202,7 @@ function archiveProblems(settings: ArchiveSettings, given: GivenSettings): reado
     problems.push(`"columns" cannot be used with the format ${format}.`);
   if (
     format === 'bytes' &&
+    given['value.converter'] !== undefined &&
     !/(?:^bytes|\.ByteArrayConverter)$/.test(settingText(given['value.converter']) ?? '')
   )
     problems.push('the format bytes needs "value.converter": bytes (the ByteArrayConverter).');

@@ -29,7 +29,7 @@ const TABLE = parseColumns(['n:int']) as Table;
 const COUNT = 6;
 const BATCH = 3;
 
-type Rows = readonly { readonly n?: unknown }[];
+type Rows = readonly object[];
 const parseLines = (bytes: Uint8Array): Rows =>
   JSON.parse(`[${Buffer.from(bytes).toString().trimEnd().replaceAll('\n', ',')}]`) as Rows;
 
@@ -126,7 +126,9 @@ class Scenario {
     const seen: unknown[] = [];
     for (const directory of ['clicks/0', 'clicks/1'])
       for (const name of await store.list(directory)) {
-        const numbers = (await this.#read(await store.read(`${directory}/${name}`))).map(({ n }) => n);
+        const numbers = (await this.#read(await store.read(`${directory}/${name}`))).map(
+          (row) => (row as { n: unknown }).n,
+        );
         const [first = 0, last = 0] = name.split(/[+.]/).map(Number);
         assert.deepEqual([numbers[0], numbers.at(-1), numbers.length], [first, last, (last - first) / 2 + 1]);
         seen.push(...numbers);

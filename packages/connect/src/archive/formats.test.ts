@@ -131,7 +131,7 @@ const order = {
 
 void test('Parquet stores decimals, dates, bytes, lists, maps and structs as native types', async () => {
   const zero = { ...order, stock: new Map([[1, 0]]), buyer: null };
-  const { buffer } = fileOf(toParquet(typed(ORDER)), [...Array<unknown>(50).fill(zero), order]);
+  const { buffer } = fileOf(toParquet(typed(ORDER)), [...Array.from({ length: 50 }, () => zero), order]);
   const types = parquetMetadata(buffer).schema.map(
     (each) => `${each.name}:${each.converted_type ?? each.logical_type?.type ?? each.type ?? ''}`,
   );

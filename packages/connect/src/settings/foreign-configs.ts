@@ -17,7 +17,9 @@ export function separateForeignConfigs(sink: SinkDefinition, given: GivenSetting
   const warnings: string[] = [];
   const remaining = Object.entries(given).filter(([name, value]) => {
     if (Object.hasOwn(sink.settings, name)) return true;
-    const unsupported = findReason(sink.unsupported, name);
+    const feature = findReason(sink.mustBeOff, name);
+    if (feature !== undefined && /^(?:false|none)$/i.test(settingText(value) ?? '')) return false;
+    const unsupported = feature ?? findReason(sink.unsupported, name);
     const ignored = findReason(sink.withoutEffect, name);
     if (unsupported === undefined && ignored === undefined) return true;
     // Forms send every config, and leave the unused ones empty.

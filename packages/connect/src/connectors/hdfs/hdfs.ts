@@ -13,6 +13,14 @@ import { firstLook } from '../../sink/first-look.ts';
 import { basicLogin } from '../http-request.ts';
 import { WebHdfsStore } from './webhdfs-store.ts';
 
+const WEBHDFS_URL = url(
+  'the WebHDFS address of the NameNode, such as http://namenode:9870, or a Knox address with its prefix. hdfs://HOST means port 9870 of that host',
+);
+const RPC_URL = /^hdfs:\/\/([\w.-]+)(?::\d+)?\/?$/;
+
+/** An hdfs:// address names the RPC port, which we cannot use. Hadoop 3 serves WebHDFS on port 9870. */
+const webHdfsUrl = (address: string): string => address.replace(RPC_URL, 'http://$1:9870');
+
 export const hdfs = defineSink({
   name: 'hdfs',
   ...ARCHIVE_SINK,
@@ -23,10 +31,9 @@ export const hdfs = defineSink({
   ],
   settings: {
     'hdfs.url': {
-      ...url(
-        'the WebHDFS address of the NameNode, such as http://namenode:9870, or a Knox address with its prefix',
-      ),
-      kind: "WebHDFS's address, such as http://namenode:9870 (the namenode's web page is there, too)",
+      ...WEBHDFS_URL,
+      kind: "WebHDFS's address, such as http://namenode:9870, or hdfs://namenode:8020",
+      parse: (value: string) => (RPC_URL.test(value) ? value : WEBHDFS_URL.parse(value)),
     },
     'hadoop.user': optional(text('the user that owns the files')),
     'delegation.token': optional(secret(text('a Hadoop delegation token'))),
@@ -42,7 +49,19 @@ export const hdfs = defineSink({
       default: 120_000,
       min: 1,
     }),
+    'store.url': optional(text('used if hdfs.url is not set')),
     ...ARCHIVE_SETTINGS,
+  },
+  defaults: (given) => ({ ...ARCHIVE_SINK.defaults(given), 'hdfs.url': given['store.url'] }),
+  warnings(settings) {
+    const { 'hdfs.url': address, 'store.url': other = address } = settings;
+    const warnings = [...ARCHIVE_SINK.warnings(settings)];
+    if (RPC_URL.test(address))
+      warnings.push(
+        `${address} is an RPC address, so WebHDFS at ${webHdfsUrl(address)} is used. Set "hdfs.url" to an http:// address to change that.`,
+      );
+    if (other !== address) warnings.push('"store.url" has no effect: "hdfs.url" is set.');
+    return warnings;
   },
   withoutEffect: {
     ...ARCHIVE_SINK.withoutEffect,
@@ -72,7 +91,7 @@ export const hdfs = defineSink({
   async open({ settings, clock, random, tell }) {
     const user = settings['hadoop.user'];
     const token = settings['delegation.token'];
-    const place = settings['hdfs.url'];
+    const place = webHdfsUrl(settings['hdfs.url']);
     const store = new WebHdfsStore({
       url: /\/webhdfs\/v\d+$/.test(place) ? place : `${place}/webhdfs/v1`,
       folder: `/${settings['topics.dir'].replaceAll(/^\/+|\/+$/g, '')}`,

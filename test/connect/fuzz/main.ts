@@ -1,0 +1,208 @@
+// `npm run test:connect-fuzz`: sends fuzzed records into every sink of one worker with a 256 MB heap.
+// See ../README.md.
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
+import { connect, type Kafka } from '@moldau/client';
+import { startTestRegistry } from '@moldau/connect/testing/test-registry.ts';
+import { ProgramProcess } from '../../crash/program-process.ts';
+import { startTestedBroker } from '../../crash/tested-broker.ts';
+import { isToleratedGap } from '../../interop/missing-tool.ts';
+import { KillableService } from '../../pipeline/killable-service.ts';
+import { converterConfig, type Input, INPUTS, ORDINARY_KEY, RecordGenerator } from './records.ts';
+import { type OpenDestination, SINKS } from './sinks.ts';
+
+const { values: flags } = parseArgs({
+  options: {
+    seconds: { type: 'string', default: '600' },
+    seed: { type: 'string', default: String(Date.now() % 1_000_000) },
+    sinks: { type: 'string', default: Object.keys(SINKS).join(',') },
+    inputs: { type: 'string', default: INPUTS.join(',') },
+    port: { type: 'string', multiple: true, default: [] },
+  },
+});
+
+const CLI = join(import.meta.dirname, '..', '..', '..', 'packages', 'cli', 'src', 'main.ts');
+const RECORDS_PER_ROUND = 100;
+/** A connector has stalled if none of the connectors that are behind commits anything for this long. */
+const STALL_MS = 120_000;
+
+interface Connector extends OpenDestination {
+  readonly name: string;
+  readonly input: Input;
+}
+
+const say = (line: string): void => void process.stdout.write(`${line}\n`);
+
+/** Returns the ports of the services by name. `--port NAME=PORT` selects a service that is already running. */
+async function startServices(stack: AsyncDisposableStack): Promise<Map<string, number>> {
+  const ports = new Map(flags.port.map((text) => [text.split('=')[0]!, Number(text.split('=')[1])]));
+  const needed = new Set(flags.sinks.split(',').flatMap((sink) => SINKS[sink]!.service ?? []));
+  await Promise.all(
+    [...needed]
+      .filter((name) => !ports.has(name))
+      .map(async (name) => {
+        const service = await KillableService.start(name);
+        stack.defer(() => service.end());
+        ports.set(name, service.port);
+      }),
+  );
+  return ports;
+}
+
+async function openConnectors(directory: string, ports: Map<string, number>): Promise<Connector[]> {
+  const connectors: Connector[] = [];
+  for (const sink of flags.sinks.split(','))
+    for (const input of flags.inputs.split(',') as Input[]) {
+      const name = `${sink}_${input}`;
+      const { service = '', open } = SINKS[sink]!;
+      mkdirSync(join(directory, name));
+      const destination = await open({
+        name: `fuzz_${process.pid}_${name}`,
+        schemaless: input === 'json',
+        directory: join(directory, name),
+        port: ports.get(service) ?? 0,
+      });
+      connectors.push({ ...destination, name, input });
+    }
+  return connectors;
+}
+
+/** Resolves when every connector has committed all records. @throws if one has stalled or `signal` is aborted */
+async function caughtUp(
+  kafka: Kafka,
+  connectors: readonly Connector[],
+  sent: ReadonlyMap<Input, number>,
+  signal: AbortSignal,
+): Promise<void> {
+  let behind = connectors;
+  for (let progressAt = performance.now(); behind.length > 0; await delay(200)) {
+    signal.throwIfAborted();
+    const offsets = await Promise.all(
+      behind.map(({ name }) => kafka.admin.groups.committed(`connect-${name}`)),
+    );
+    const remaining = behind.filter(({ input }, at) => offsets[at]![0]?.offset !== sent.get(input));
+    if (remaining.length < behind.length) progressAt = performance.now();
+    behind = remaining;
+    if (performance.now() - progressAt > STALL_MS)
+      throw new Error(`stalled for ${STALL_MS} ms: ${behind.map(({ name }) => name).join(', ')}`);
+  }
+}
+
+/** Returns the violations of: stored + dead-lettered = sent, and no ordinary record is dead-lettered. */
+async function audit(kafka: Kafka, { name, countStored }: Connector, sent: number): Promise<string[]> {
+  const violations: string[] = [];
+  const rejected = new Set<string | null | undefined>();
+  const assign = [{ topic: `letters_${name}`, partition: 0 }];
+  await using consumer = kafka.consumer({ assign, from: 'earliest' });
+  const [end] = await consumer.endOffsets(assign);
+  if (end!.offset > 0)
+    for await (const { key, headers, offset } of consumer) {
+      rejected.add(headers.text('__connect.errors.offset'));
+      if (key !== null && Buffer.from(key).toString() === ORDINARY_KEY && violations.length === 0)
+        violations.push(
+          `an ordinary record was rejected: ${headers.text('__connect.errors.exception.message')}`,
+        );
+      if (offset + 1 === end!.offset) break;
+    }
+  const stored = await countStored();
+  say(`${name.padEnd(20)} sent ${sent}, stored ${stored}, dead-lettered ${rejected.size}`);
+  if (stored + rejected.size !== sent) violations.push('stored + dead-lettered is not the number sent');
+  return violations.map((violation) => `${name}: ${violation}`);
+}
+
+async function run(directory: string): Promise<string[]> {
+  await using stack = new AsyncDisposableStack();
+  const connectors = await openConnectors(directory, await startServices(stack));
+  const registry = stack.use(await startTestRegistry());
+  const broker = await startTestedBroker({
+    brokers: 1,
+    settings: ['log.message.timestamp.after.max.ms=9223372036854775807', 'log.retention.ms=-1'],
+  });
+  stack.defer(() => broker.end());
+  const kafka = stack.use(connect({ brokers: [broker.bootstrap] }));
+  const inputs = [...new Set(connectors.map(({ input }) => input))];
+  await kafka.admin.topics.create([
+    ...inputs.map((topic) => ({ topic, partitions: 1 })),
+    // The limit makes the worker truncate the dead letters of large records.
+    ...connectors.map(({ name }) => ({
+      topic: `letters_${name}`,
+      partitions: 1,
+      configs: { 'max.message.bytes': 200_000 },
+    })),
+  ]);
+  const configs = connectors.map(({ name, input, config }) => [
+    name,
+    {
+      topics: input,
+      'errors.tolerance': 'all',
+      'errors.deadletterqueue.topic.name': `letters_${name}`,
+      'offset.flush.interval.ms': 200,
+      ...converterConfig(input, registry),
+      ...config,
+    },
+  ]);
+  const file = join(directory, 'connectors.json');
+  writeFileSync(file, JSON.stringify({ connectors: Object.fromEntries(configs) as object }));
+  const died = new AbortController();
+  const worker = new ProgramProcess({
+    name: 'the worker',
+    command: [
+      process.execPath,
+      '--max-old-space-size=256',
+      CLI,
+      'connect',
+      'run',
+      file,
+      '--brokers',
+      broker.bootstrap,
+    ],
+    logFile: join(directory, 'worker.log'),
+    onFailure: (error) => died.abort(error),
+  });
+  stack.defer(() => worker.kill());
+
+  const generators = await Promise.all(
+    inputs.map((input) => RecordGenerator.open(input, registry, Number(flags.seed))),
+  );
+  const producer = kafka.producer();
+  const sent = new Map<Input, number>();
+  let rounds = 0;
+  // Four rounds include every known attack, however slow the machine is.
+  for (
+    const end = performance.now() + Number(flags.seconds) * 1000;
+    performance.now() < end || rounds < 4;
+    rounds++
+  ) {
+    for (const [at, input] of inputs.entries()) {
+      const records = await generators[at]!.round(RECORDS_PER_ROUND);
+      await producer.sendMany(input, records);
+      sent.set(input, (sent.get(input) ?? 0) + records.length);
+    }
+    await caughtUp(kafka, connectors, sent, died.signal);
+  }
+  say(`${rounds} rounds`);
+  const violations: string[] = [];
+  for (const connector of connectors)
+    violations.push(...(await audit(kafka, connector, sent.get(connector.input)!)));
+  died.signal.throwIfAborted();
+  return violations;
+}
+
+const directory = mkdtempSync(join(tmpdir(), 'moldau-connect-fuzz-'));
+const count = { passed: 0, failed: 0, skipped: 0 };
+say(`connect-fuzz: --seed ${flags.seed}`);
+try {
+  const violations = await run(directory);
+  for (const violation of violations) say(`VIOLATION ${violation}`);
+  count[violations.length === 0 ? 'passed' : 'failed']++;
+} catch (error) {
+  count[isToleratedGap(error) ? 'skipped' : 'failed']++;
+  say(`connect-fuzz: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
+}
+if (count.failed === 0) rmSync(directory, { recursive: true });
+else say(`The worker's log and files are in ${directory}.`);
+say(`${count.passed} passed, ${count.failed} failed, ${count.skipped} skipped`);
+process.exitCode = count.failed === 0 ? 0 : 1;
