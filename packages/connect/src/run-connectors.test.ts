@@ -224,7 +224,7 @@ void test('keeps what the target or the converter refuses in the dead-letter top
     told.toSorted(([, a], [, b]) => Number(a) - Number(b)),
     [
       ['2', '1', 'TASK_PUT', 'TypeError', 'shop'],
-      ['{', '2', 'VALUE_CONVERTER', 'SyntaxError', 'shop'],
+      ['{', '2', 'VALUE_CONVERTER', 'DataError', 'shop'],
     ],
   );
 });
