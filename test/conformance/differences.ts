@@ -41,6 +41,11 @@ export const DIFFERENCES: readonly Difference[] = [
     reason: UNRELEASED_METADATA_VERSION,
   },
   {
+    test: 'ApiVersionsRequestTest#testApiVersionsRequestWithUnsupportedVersion(1)',
+    failure: /expected: <4> but was: <5>/,
+    reason: 'Expects 4 as the highest version of ApiVersions. Moldau also supports version 5 of Kafka 4.4.',
+  },
+  {
     test: 'ConsumerGroupDescribeRequestTest#testConsumerGroupDescribeWithNewGroupCoordinator(1)',
     failure:
       /expected: <.*memberId='member-2'.*memberId='member-1'.*> but was: <.*memberId='member-1'.*memberId='member-2'/,

@@ -183,6 +183,7 @@ export class Broker {
       transactions: this.transactions,
       shares: this.shares,
       partitionVerifier,
+      peers: this.#peers,
       fetchSessions: new FetchSessionCache(
         {
           slots: settings.maxIncrementalFetchSessionCacheSlots,

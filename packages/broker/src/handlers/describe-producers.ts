@@ -1,7 +1,10 @@
-// DescribeProducers (KIP-664): the producers that a partition remembers.
+// DescribeProducers (KIP-664): the active producers of a partition.
 //
-// Every replica answers, not only the leader: `kafka-transactions.sh find-hanging --broker-id N` asks a broker about all partitions of which it
-// holds a replica.
+// Every replica responds, because `kafka-transactions.sh find-hanging --broker-id N` queries a broker for all
+// partitions that it replicates. On the cluster engine only the leader has the producer state, so a follower
+// forwards the request.
+//
+// Invariants: a request from another broker is never forwarded, so stale metadata cannot cause a loop.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   describeProducersRequest,
@@ -13,13 +16,18 @@ import {
   type DescribeProducersRequest,
   type DescribeProducersResponse,
   type PartitionResponse,
+  type TopicResponse,
 } from '@moldau/protocol/generated/describe-producers.ts';
+import { PeerError } from '../peers/peers.ts';
+import { BROKER_PRINCIPAL } from '../security/acls/access.ts';
 import { describeProducers as guard } from './access/topic-guards.ts';
 import { defineApi, type Services } from './services.ts';
 
+const API = { request: describeProducersRequest, response: describeProducersResponse };
+const NO_LEADER = -1;
+
 export const describeProducers = defineApi<DescribeProducersRequest, DescribeProducersResponse>({
-  request: describeProducersRequest,
-  response: describeProducersResponse,
+  ...API,
   guard,
   pieces: {
     levels: [
@@ -28,17 +36,46 @@ export const describeProducers = defineApi<DescribeProducersRequest, DescribePro
     ],
     size: 100,
   },
-  handle(services, _context, request) {
-    return newDescribeProducersResponse({
-      topics: request.topics.map((topic) =>
-        newTopicResponse({
-          name: topic.name,
-          partitions: topic.partitionIndexes.map((index) => describe(services, topic.name, index)),
-        }),
-      ),
-    });
+  async handle(services, { principal }, request) {
+    const topics: TopicResponse[] = [];
+    for (const { name, partitionIndexes } of request.topics) {
+      const partitions = partitionIndexes.map((index) => describe(services, name, index));
+      if (principal !== BROKER_PRINCIPAL) await completeFromLeaders(services, name, partitions);
+      topics.push(newTopicResponse({ name, partitions }));
+    }
+    return newDescribeProducersResponse({ topics });
   },
 });
+
+/** Replaces the errors of partitions that this broker follows with their leaders' responses. */
+async function completeFromLeaders(
+  { brokerId, metadata, peers }: Services,
+  name: string,
+  partitions: readonly PartitionResponse[],
+): Promise<void> {
+  const images = metadata.image.topics.get(name)?.partitions;
+  const byLeader = Map.groupBy(partitions, ({ partitionIndex, errorCode }) => {
+    const image = images?.[partitionIndex];
+    const isFollowed =
+      errorCode === ErrorCode.NOT_LEADER_OR_FOLLOWER && image?.replicas.includes(brokerId) === true;
+    return isFollowed ? image.leader : NO_LEADER;
+  });
+  const forwards = [...byLeader].map(async ([leader, followed]) => {
+    if (leader === NO_LEADER || leader === brokerId) return;
+    const partitionIndexes = followed.map(({ partitionIndex }) => partitionIndex);
+    try {
+      const { topics } = await peers.ask(leader, API, { topics: [{ name, partitionIndexes }] });
+      const described = new Map(
+        topics[0]?.partitions.map((partition) => [partition.partitionIndex, partition]),
+      );
+      for (const partition of followed) Object.assign(partition, described.get(partition.partitionIndex));
+    } catch (error) {
+      // The partitions keep NOT_LEADER_OR_FOLLOWER, which is retriable.
+      if (!(error instanceof PeerError)) throw error;
+    }
+  });
+  await Promise.all(forwards);
+}
 
 function describe(services: Services, name: string, partitionIndex: number): PartitionResponse {
   const topic = services.metadata.image.topics.get(name);

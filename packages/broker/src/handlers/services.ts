@@ -11,6 +11,7 @@ import type { BatchMemory } from '../log/batch-memory.ts';
 import type { LogStore } from '../log/partition-log.ts';
 import type { MetadataStore } from '../metadata/metadata-store.ts';
 import type { Partitions } from '../partition/partitions.ts';
+import type { Peers } from '../peers/peers.ts';
 import type { Access } from '../security/acls/access.ts';
 import type { ClientQuotas } from '../security/quotas/client-quotas.ts';
 import type { MutationQuotas } from '../security/quotas/mutation-quotas.ts';
@@ -45,6 +46,8 @@ export interface Services {
   readonly shares: Shares;
   /** Asks the coordinators of transactions, wherever they are. */
   readonly partitionVerifier: PartitionVerifier;
+  /** Sends requests to other brokers. */
+  readonly peers: Peers;
   readonly fetchSessions: FetchSessionCache;
   readonly waitingFetches: WaitingFetches;
   /** What clients may do. */
