@@ -46,6 +46,13 @@ export const DIFFERENCES: readonly Difference[] = [
     reason: 'Expects 4 as the highest version of ApiVersions. Moldau also supports version 5 of Kafka 4.4.',
   },
   {
+    test: 'StreamsGroupHeartbeatRequestTest#testFencedMemberCanRejoinWithEpochZero(1)',
+    failure:
+      /expected: <.*taskOffsetIntervalMs=0,.*> but was: <.*errorCode=0,.*memberEpoch=2,.*taskOffsetIntervalMs=60000,/,
+    reason:
+      'Expects `taskOffsetIntervalMs` to be unset. Moldau returns the configured interval, as Kafka 4.4 does.',
+  },
+  {
     test: 'ConsumerGroupDescribeRequestTest#testConsumerGroupDescribeWithNewGroupCoordinator(1)',
     failure:
       /expected: <.*memberId='member-2'.*memberId='member-1'.*> but was: <.*memberId='member-1'.*memberId='member-2'/,

@@ -86,7 +86,7 @@ test('a partition that is named twice for ListOffsets is refused, and not answer
     );
   }));
 
-test('OffsetFetch answers topics in the order asked, unknown ids among them, and partitions once', () =>
+test('OffsetFetch lists topics in request order with unknown ids last, and each partition once', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
     await findCoordinator(client, 'g');
@@ -101,11 +101,11 @@ test('OffsetFetch answers topics in the order asked, unknown ids among them, and
     });
     assert.deepEqual(
       answer.groups[0]!.topics.map(({ topicId }) => Buffer.from(topicId)),
-      ids.map((id) => Buffer.from(id)),
+      [ids[1]!, ids[3]!, ids[0]!, ids[2]!].map((id) => Buffer.from(id)),
     );
     assert.deepEqual(
       answer.groups[0]!.topics.map(({ partitions }) => partitions.map(({ errorCode }) => errorCode)),
-      [[ErrorCode.UNKNOWN_TOPIC_ID], [ErrorCode.NONE], [ErrorCode.UNKNOWN_TOPIC_ID], [ErrorCode.NONE]],
+      [[ErrorCode.NONE], [ErrorCode.NONE], [ErrorCode.UNKNOWN_TOPIC_ID], [ErrorCode.UNKNOWN_TOPIC_ID]],
     );
   }));
 
