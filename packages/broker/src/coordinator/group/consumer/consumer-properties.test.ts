@@ -21,6 +21,8 @@ class Consumer {
   subscription: string[] = [];
   reads = new Set<string>();
   told: Set<string> | undefined;
+  /** After a lost response, KIP-848 requires a heartbeat with all fields. */
+  lostResponse = false;
 
   constructor(name: string) {
     this.name = name;
@@ -63,9 +65,11 @@ class Group {
       groupId: 'g',
       memberId: name,
       memberEpoch: epoch,
-      ...(epoch === 0 ? joining : { topicPartitions }),
+      ...(epoch === 0 || consumer.lostResponse ? joining : {}),
+      ...(epoch === 0 ? {} : { topicPartitions }),
       ...more,
     });
+    consumer.lostResponse = false;
     const client = { ...this.world.client(1), mayDescribe: () => true, pause: () => undefined };
     const answer = this.world.coordinator.consumerGroupHeartbeat(request, client);
     // Regular expressions come first.
@@ -165,7 +169,7 @@ async function act(
       const { epoch, told } = consumer;
       if (epoch === 0) return;
       await group.beat(consumer);
-      if (consumer.epoch > 0) Object.assign(consumer, { epoch, told });
+      if (consumer.epoch > 0) Object.assign(consumer, { epoch, told, lostResponse: true });
     }
   }
 }
