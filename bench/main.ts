@@ -77,7 +77,14 @@ function systems(options: Options, home: KafkaHome): System[] {
     kafkaCluster(home),
   ];
   const chosen = known.filter(({ name }) => options.systems.includes(name));
-  return options.before === undefined ? chosen : [...chosen, moldauBefore(resolve(options.before))];
+  if (options.before === undefined) return chosen;
+  const before = resolve(options.before);
+  const hasCluster = options.systems.includes('moldau-cluster');
+  return [
+    ...chosen,
+    ...(options.systems.includes('moldau') || !hasCluster ? [moldauBefore(before)] : []),
+    ...(hasCluster ? [moldauCluster(root, before)] : []),
+  ];
 }
 
 /** librdkafka needs a C compiler; where there is none, what does not need librdkafka is still measured. */

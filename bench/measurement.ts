@@ -54,6 +54,7 @@ export const METRICS = {
   takeOverMs: { title: 'writer waits', unit: 'ms', better: 'lower', digits: 0 },
   putsPerGb: { title: 'objects written', unit: 'per GB', better: 'lower', digits: 0 },
   rowsPerGb: { title: 'rows kept', unit: 'per GB', better: 'lower', digits: 0 },
+  graceMegabytesPerGb: { title: 'kept for the grace period', unit: 'MB per GB', better: 'lower', digits: 0 },
   walMegabytesPerGb: { title: "PostgreSQL's log", unit: 'MB per GB', better: 'lower', digits: 0 },
   startMs: { title: 'start', unit: 'ms', better: 'lower', digits: 0 },
   idleMegabytes: { title: 'memory idle', unit: 'MB', better: 'lower', digits: 0 },

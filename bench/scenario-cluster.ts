@@ -101,11 +101,13 @@ async function written(
   const after = await server.stored?.();
   if (before === undefined || after === undefined) return figures;
   const gigabytes = (records * RECORD_BYTES) / 1e9;
+  const graceBytes = after.unreferencedBytes - before.unreferencedBytes;
   const at = { group: 'cluster', row } as const;
   return [
     ...figures,
     { ...at, metric: 'putsPerGb', value: (after.objectsWritten - before.objectsWritten) / gigabytes },
     { ...at, metric: 'rowsPerGb', value: (after.rows - before.rows) / gigabytes },
+    { ...at, metric: 'graceMegabytesPerGb', value: graceBytes / 1e6 / gigabytes },
     { ...at, metric: 'walMegabytesPerGb', value: (after.walBytes - before.walBytes) / 1e6 / gigabytes },
   ];
 }

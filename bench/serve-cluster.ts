@@ -6,17 +6,28 @@ import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { BUCKET, Services } from '../test/cluster/services.ts';
-import { POSTGRES_FILE } from './system-moldau.ts';
+import { STORAGE_FILE, type ClusterStorage } from './system-moldau.ts';
 
 const BROKERS = 3;
 
-const { values } = parseArgs({ options: { port: { type: 'string' }, dir: { type: 'string' } } });
-const root = resolve(import.meta.dirname, '..');
+const { values } = parseArgs({
+  options: { port: { type: 'string' }, dir: { type: 'string' }, checkout: { type: 'string' } },
+});
+/** The checkout whose brokers are started. */
+const root = values.checkout ?? resolve(import.meta.dirname, '..');
 const services = await Services.start();
 await services.warmUpPostgres();
 const postgres = `postgres://postgres@127.0.0.1:${services.primaryPort}/postgres`;
-// For whoever wants to know what is stored: system-moldau.ts.
-writeFileSync(join(values.dir!, POSTGRES_FILE), postgres);
+// system-moldau.ts reads this file to measure what is stored.
+const { AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION } = services.credentials;
+const storage: ClusterStorage = {
+  postgres,
+  bucket: `s3://${BUCKET}`,
+  endpoint: `http://127.0.0.1:${services.storePort}`,
+  region: AWS_REGION,
+  credentials: { accessKeyId: AWS_ACCESS_KEY_ID!, secretAccessKey: AWS_SECRET_ACCESS_KEY! },
+};
+writeFileSync(join(values.dir!, STORAGE_FILE), JSON.stringify(storage));
 const processes: ChildProcess[] = [];
 for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => void end());
 // The bench waits for the first port: behind that are all of them.

@@ -2,14 +2,21 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { openPostgres } from '@moldau/broker/database/postgres-database.ts';
+import { withCluster } from '@moldau/broker/recovery/open-recovery.ts';
+import { verifyCluster } from '@moldau/broker/recovery/verify.ts';
 import { clusterStatus } from '@moldau/broker/status/cluster-status.ts';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
+import type { BucketOptions } from '@moldau/runtime/node/open-bucket.ts';
 import { buildPackages } from '../tools/build-packages.ts';
 import { startServer, type Stored, type System } from './system.ts';
 
-/** In the data folder of a cluster: the address of its PostgreSQL. */
-export const POSTGRES_FILE = 'postgres';
+/** In the data directory of a cluster: its ClusterStorage, as JSON. */
+export const STORAGE_FILE = 'storage.json';
+
+export interface ClusterStorage extends Omit<BucketOptions, 'clock' | 'random'> {
+  readonly postgres: string;
+}
 
 const START_TIMEOUT_MS = 30_000;
 const CLUSTER_TIMEOUT_MS = 180_000;
@@ -82,29 +89,37 @@ export async function moldauInstalled(root: string, cache: string): Promise<Syst
 }
 
 /** Three processes of one broker each; PostgreSQL, its standby and the object store run on the same core and are not counted in CPU time and memory. */
-export function moldauCluster(root: string): System {
-  const program = [join(root, 'tools', 'run.mjs'), 'bench/serve-cluster.ts'];
+export function moldauCluster(root: string, before?: string): System {
+  const program = [join(root, 'tools', 'run.mjs'), 'bench/serve-cluster.ts', '--checkout', before ?? root];
   return {
-    name: 'moldau-cluster',
-    title: 'Moldau, three processes on PostgreSQL with a synchronous standby and an S3 store',
+    name: before === undefined ? 'moldau-cluster' : 'moldau-before-cluster',
+    title:
+      before !== undefined
+        ? 'The cluster before the change'
+        : 'Moldau, three processes on PostgreSQL with a synchronous standby and an S3 store',
     async start(dir) {
       const server = await startServer('the cluster', {
         command: (port) => [process.execPath, ...program, '--port', String(port), '--dir', dir],
         cwd: root,
         timeoutMs: CLUSTER_TIMEOUT_MS,
       });
-      return { ...server, stored: () => storedIn(readFileSync(join(dir, POSTGRES_FILE), 'utf8')) };
+      const storage = JSON.parse(readFileSync(join(dir, STORAGE_FILE), 'utf8')) as ClusterStorage;
+      return { ...server, stored: () => storedIn(storage) };
     },
   };
 }
 
-async function storedIn(url: string): Promise<Stored> {
+async function storedIn({ postgres: url, ...bucket }: ClusterStorage): Promise<Stored> {
   const clock = new NodeClock();
   const database = await openPostgres({ url, clock });
   try {
-    const { storage } = (await clusterStatus(database, { clock, random: new NodeRandom() }))!;
+    const random = new NodeRandom();
+    const { storage } = (await clusterStatus(database, { clock, random }))!;
+    const { unreferencedBytes } = await withCluster({ ...bucket, database, clock, random }, (cluster) =>
+      verifyCluster(cluster, { checksums: false }),
+    );
     const [wal] = await database.query<Pick<Stored, 'walBytes'>>(WAL_BYTES, []);
-    return { ...storage, ...wal! };
+    return { ...storage, ...wal!, unreferencedBytes };
   } finally {
     await database.close();
   }

@@ -20,6 +20,7 @@ export type SystemName =
   | 'kafka'
   | 'kafka-fsync'
   | 'moldau-cluster'
+  | 'moldau-before-cluster'
   | 'kafka-cluster';
 
 export interface Server {
@@ -44,6 +45,8 @@ export interface Stored {
   readonly objectsWritten: number;
   /** Likewise: what PostgreSQL has written to its write-ahead log, and so has sent to its standby. */
   readonly walBytes: number;
+  /** Bytes of the objects that are no longer referenced, and are kept for the deletion grace period. */
+  readonly unreferencedBytes: number;
 }
 
 export interface System {

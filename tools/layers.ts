@@ -27,6 +27,7 @@ const packagesInTests: Record<string, readonly string[]> = { connect: ['testing'
 const brokerModules = [
   'dump', // and `repair`, `migrate`, `adopt`: tools beside the broker that know all of its files
   'status', // of a cluster
+  'recovery', // of a cluster: takeover and verify
   'repair',
   'migrate',
   'adopt',

@@ -21,8 +21,8 @@ const TABLES = `
   where relkind = 'r' and nspname not in ('pg_catalog', 'information_schema') order by relname`;
 
 const OBJECTS = `select id, exists (select from batches where object_id = id) from objects`;
-/** Sweepers leave an object alone for a minute, and one that was never committed for an hour. */
-const HOURS_PASS = `update objects set since = since - interval '2 hours'`;
+/** Longer than the default deletion grace period. */
+const HOURS_PASS = `update objects set since = since - interval '25 hours'`;
 /** It takes two sweeps, and each process sweeps every 90 s at least. */
 const SWEPT_WITHIN_MS = 240_000;
 const SWEEP_LOOK_MS = 2_000;
@@ -92,7 +92,7 @@ export class StorageWatch {
   async #bucket(): Promise<readonly BucketObject[]> {
     // First the bucket: an object has its row before it is written, and until after it is gone.
     // What says whose the bucket is stays.
-    const objects = (await this.#services.objects()).filter(({ key }) => !key.startsWith('cluster/'));
+    const objects = (await this.#services.objects()).filter(({ key }) => !/^(cluster|owner)\//.test(key));
     const rows = await this.#services.query(OBJECTS);
     const known = new Map(rows.map(([id = '', needed]) => [id, needed === 't']));
     return objects.map(({ key }) => ({ key, isNeeded: known.get(key.slice(key.lastIndexOf('/') + 1)) }));

@@ -2,18 +2,18 @@
 //
 // Imported when a cluster is asked for, so that the embedded engine starts without any of it.
 import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
+import { admitToBucket, isDataLoss } from './cluster-ownership.ts';
 import { openDataFolder } from './data-folder.ts';
 import { checkPostgresConnections, openPostgres } from './database/postgres-database.ts';
 import { migrate } from './database/migrate.ts';
 import { EffectiveSettings } from './settings/effective-settings.ts';
-import { probeObjectStore } from './log/cluster/object-store-probe.ts';
+import { readOnlyStore } from './log/cluster/ownership/read-only-store.ts';
 import { openSharedLogStore } from './log/cluster/shared-log-store.ts';
-import { checkStoreIdentity, hasStore } from './log/cluster/store-identity.ts';
+import { hasStore } from './log/cluster/store-identity.ts';
 import { serveHealthRequests } from './metadata/postgres/health-requests.ts';
 import { openCluster } from './metadata/postgres/open-cluster.ts';
 import { startServerMonitor, warnOfConnectionLimit } from './metadata/postgres/server-monitor.ts';
 import type { OpenStorage, Storage, StorageOptions } from './storage.ts';
-import { warnOfTakenBucket } from './taken-bucket.ts';
 import { Undo } from './undo.ts';
 import { waitForService } from './wait-for-service.ts';
 
@@ -28,16 +28,18 @@ export interface ClusterPlace {
   readonly leaseMs: number;
   /** Its version, for those who look at the cluster. */
   readonly program: string;
+  /** Serves a copy of the database without ever changing the bucket. Default false. */
+  readonly readOnly?: boolean | undefined;
 }
 
-/** @throws DataFolderError, DatabaseError, ObjectStoreError, MetadataError, LogError (rejects) */
+/** @throws DataFolderError, DatabaseError, ObjectStoreError, MetadataError, LogError, OwnershipError (rejects) */
 export const clusterStorage =
   (place: ClusterPlace): OpenStorage =>
   (options) =>
     open(place, options);
 
 async function open(place: ClusterPlace, options: StorageOptions): Promise<Storage> {
-  const { random, disk, settings, logger, onFatal } = options;
+  const { random, disk, settings, logger } = options;
   const undo = new Undo(logger);
   return undo.ifFails(async () => {
     const folder = await openDataFolder(disk, options.folder, true);
@@ -50,15 +52,21 @@ async function open(place: ClusterPlace, options: StorageOptions): Promise<Stora
     undo.push(async () => monitor.close());
     const { clock } = monitor;
     await migrate(database);
-    const { bucket, endpoint } = place;
+    const { bucket, endpoint, leaseMs, readOnly = false } = place;
     const isInUse = await hasStore(database);
-    const objects = await waitForService(options, () =>
+    const opened = await waitForService(options, () =>
       openBucket({ bucket, endpoint, clock, random, isInUse }),
     );
-    undo.push(async () => objects.close());
-    await waitForService(options, () => probeObjectStore(objects, { clock, random }));
-    await warnOfTakenBucket(database, objects, logger);
-    await checkStoreIdentity(database, objects, random);
+    undo.push(async () => opened.close());
+    const objects = readOnly ? readOnlyStore(opened) : opened;
+    const intervalMs = leaseMs;
+    const ownership = await admitToBucket({ database, objects, clock, random, logger, intervalMs, readOnly });
+    undo.push(() => ownership.close());
+    // The loss is recorded first, so that no broker starts on this database, whatever its data directory.
+    const recordLoss = async (error: unknown): Promise<void> => {
+      if (isDataLoss(error)) await ownership.reportLoss();
+    };
+    const onFatal = (reason: Error): void => void recordLoss(reason).then(() => options.onFatal(reason));
     const cluster = await openCluster({
       database,
       disk,
@@ -67,11 +75,16 @@ async function open(place: ClusterPlace, options: StorageOptions): Promise<Stora
       random,
       logger,
       settings,
-      leaseMs: place.leaseMs,
+      leaseMs,
+      takeover: ownership.takeover,
+      readOnly,
       program: place.program,
       brokers: options.brokers,
       brokerIds: settings.nodeIdIsSet ? settings.nodeId : undefined,
       onFatal,
+    }).catch(async (error: unknown) => {
+      await recordLoss(error);
+      throw error;
     });
     undo.push(() => cluster.close());
     await warnOfConnectionLimit(database, connectionLimit, logger);
@@ -81,12 +94,27 @@ async function open(place: ClusterPlace, options: StorageOptions): Promise<Stora
       objects,
       clock,
       random,
-      settings: { retentionCheckIntervalMs: settings.logRetentionCheckIntervalMs },
+      settings: {
+        retentionCheckIntervalMs: settings.logRetentionCheckIntervalMs,
+        sweepIntervalMs: settings.clusterGcIntervalMs,
+      },
       cleaner: () => now.current.cleaner,
+      deletion: {
+        graceMs: () => now.current.clusterDeletionGraceMs,
+        authorize: (candidates) => ownership.authorizeDeletion(candidates),
+      },
+      readOnly,
       logger,
       onFatal,
     });
     undo.push(() => logs.close());
+    const broker = {
+      session: () => cluster.members.id,
+      acknowledged: () => logs.acknowledged(),
+      topicName: (topicId: string) => cluster.metadata.image.topicNamesById.get(topicId),
+      onFatal,
+    };
+    if (!readOnly) await waitForService(options, () => ownership.start(broker));
     const stopHealthRequests = serveHealthRequests({
       database,
       clock,

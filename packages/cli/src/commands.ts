@@ -152,6 +152,14 @@ export const COMMANDS: CommandTable = {
         summary: 'put a partition with lost objects back into service',
         add: async (parent) => (await import('./cluster/repair.ts')).addClusterRepair(parent),
       },
+      verify: {
+        summary: 'check that the bucket has every referenced object',
+        add: async (parent) => (await import('./cluster/verify.ts')).addClusterVerify(parent),
+      },
+      takeover: {
+        summary: 'make a restored or stale database the owner of the bucket',
+        add: async (parent) => (await import('./cluster/takeover.ts')).addClusterTakeover(parent),
+      },
     },
   },
   connect: {

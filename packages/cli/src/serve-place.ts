@@ -17,6 +17,7 @@ export interface PlaceOptions {
   readonly bucket?: string;
   readonly s3Endpoint?: string;
   readonly lease: number;
+  readonly readOnly?: boolean;
 }
 
 export function addPlaceOptions(command: Command): void {
@@ -45,7 +46,8 @@ export function addPlaceOptions(command: Command): void {
       'with --cluster: how long a process that is not heard of keeps what it leads',
       parseLease,
       parseLease(DEFAULT_LEASE),
-    );
+    )
+    .option('--read-only', 'with --cluster: serve a restored copy of the database; never changes the bucket');
 }
 
 function parseLease(text: string): number {
@@ -68,8 +70,9 @@ export function settingsOfPlace({ advertise, rack, secure }: PlaceOptions): stri
 
 /** The engine that was asked for; undefined: the data folder. */
 export async function openStorageOf(options: PlaceOptions): Promise<OpenStorage | undefined> {
-  const { cluster, bucket, s3Endpoint, lease } = options;
+  const { cluster, bucket, s3Endpoint, lease, readOnly } = options;
   if (cluster === undefined) {
+    if (readOnly === true) throw new Error('--read-only requires --cluster');
     if (bucket === undefined && s3Endpoint === undefined) return undefined;
     throw new Error('--bucket and --s3-endpoint belong to --cluster, which is missing');
   }
@@ -82,5 +85,6 @@ export async function openStorageOf(options: PlaceOptions): Promise<OpenStorage 
     endpoint: s3Endpoint,
     leaseMs: lease,
     program: VERSION,
+    readOnly,
   });
 }

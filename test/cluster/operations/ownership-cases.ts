@@ -1,14 +1,297 @@
-// Cases for bucket ownership, backup and restore, and a PostgreSQL failover that loses commits.
+// Cases for bucket ownership, backup and restore, and PostgreSQL failovers. restore-drill follows the steps
+// in docs/backup.md.
 import assert from 'node:assert/strict';
-import { numberedValues, type Deployment, type OperationsCase } from './deployment.ts';
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import type { TakeoverReport } from '@moldau/broker/recovery/takeover.ts';
+import type { VerifyReport } from '@moldau/broker/recovery/verify.ts';
+import { connect } from '@moldau/client';
+import type { BrokerProcess } from '../../crash/broker-process.ts';
+import { installConfluentKafka } from '../../interop/clients/confluent-kafka-python.ts';
+import { numberedValues, until, type Deployment, type OperationsCase } from './deployment.ts';
 
-export const OWNERSHIP_CASES: readonly OperationsCase[] = [{ name: 'restart', short: true, run: restart }];
+const run = promisify(execFile);
 
-async function restart(deployment: Deployment): Promise<void> {
-  const values = numberedValues(0, 40, 100_000);
-  const first = await deployment.startBroker('a');
-  await deployment.createTopic(first, 'orders');
-  await deployment.produce(first, 'orders', values);
-  await first.kill();
-  assert.deepEqual(await deployment.consume(await deployment.startBroker('a'), 'orders'), values);
+export const OWNERSHIP_CASES: readonly OperationsCase[] = [
+  { name: 'failover-backwards', short: true, ownPostgres: true, run: failoverBackwards },
+  { name: 'restore-drill', short: true, run: restoreDrill },
+  { name: 'cluster-db-copy', short: true, run: clusterDbCopy },
+  { name: 'standby-beside-primary', short: false, ownPostgres: true, run: standbyBesidePrimary },
+  { name: 'failover-without-witness', short: false, ownPostgres: true, run: failoverWithoutWitness },
+  { name: 'failover-synchronous', short: false, ownPostgres: true, run: failoverSynchronous },
+  { name: 'planned-move', short: false, run: plannedMove },
+];
+
+/** Large enough to be stored in objects. */
+const ORDERS = numberedValues(0, 40, 100_000);
+const FAST_GC = ['--set', 'moldau.cluster.gc.interval.ms=300'];
+const BOTH_CHOICES = /--read-only.*moldau cluster takeover/s;
+
+/** A logical copy refuses to start, cannot do harm in read-only mode, and fences the original on takeover. */
+async function clusterDbCopy(deployment: Deployment): Promise<void> {
+  // With this lease, the copy is almost always taken and started between two generations.
+  const original = await deployment.startBroker('original', { flags: ['--lease', '6s'] });
+  await writeOrders(deployment, original);
+  const url = await restore(deployment, await dump(deployment), 'staging');
+  const flags = [...FAST_GC, '--set', 'moldau.cluster.deletion.grace.ms=0'];
+  assert.match(await deployment.failedStart('copy', { url, flags }), BOTH_CHOICES);
+  assert.match(await deployment.failedStart('mistake', { flags: ['--read-only'] }), /owns the bucket/);
+  const empty = await deployment.createDatabase(`${deployment.database}_empty`);
+  assert.match(await deployment.failedStart('empty', { url: empty }), /belongs to another cluster/);
+
+  const drill = await deployment.startBroker('copy', { url, flags: [...flags, '--read-only'] });
+  {
+    await using kafka = connect({ brokers: [drill.bootstrap] });
+    const { brokers } = await kafka.admin.cluster.describe();
+    assert.deepEqual(
+      brokers.map(({ port }) => port),
+      [drill.port],
+      'the copy does not send clients to the original',
+    );
+    await assert.rejects(kafka.producer().send('orders', { value: 'x' }), { code: 'POLICY_VIOLATION' });
+    await kafka.admin.topics.delete('orders');
+  }
+  await deployment.sql(`update objects set since = since - interval '30 days'`, url);
+  await drill.stop();
+  assert.deepEqual((await verify(deployment, deployment.url, '--checksums')).unreadable, []);
+  assert.deepEqual(await deployment.consume(original, 'orders'), ORDERS);
+
+  assert.equal((await takeover(deployment, url, '--accept-data-loss')).outcome, 'done');
+  await until('the original is fenced', () => !original.running);
+  assert.match(await deployment.failedStart('original-again'), /bucket has advanced without this database/);
+}
+
+async function restoreDrill(deployment: Deployment): Promise<void> {
+  const original = await deployment.startBroker('original', { flags: FAST_GC });
+  await writeOrders(deployment, original);
+  await deployment.createTopic(original, 'payments');
+  await deployment.produce(original, 'payments', numberedValues(0, 10));
+  const backup = await dump(deployment);
+
+  // The cluster goes on and drops the records. 23 hours later, the default grace period still keeps them.
+  await deployment.produce(original, 'payments', numberedValues(10, 5));
+  await deleteOrders(deployment, original, deployment.url);
+  await ageObjects(deployment, deployment.url, '23 hours');
+  await awaitGarbageCollection(deployment, deployment.url);
+
+  const url = await restore(deployment, backup, 'restored');
+  const verified = await verify(deployment, url, '--checksums');
+  assert.deepEqual(verified.unreadable, []);
+  assert(verified.referencedObjects > 0);
+  const drill = await deployment.startBroker('drill', { url, flags: ['--read-only'] });
+  assert.deepEqual(await deployment.consume(drill, 'orders'), ORDERS);
+  assert.equal((await takeover(deployment, url, '--accept-data-loss')).outcome, 'in-use');
+  await drill.stop();
+
+  await original.stop();
+  const report = await takeover(deployment, url, '--accept-data-loss');
+  assert.equal(report.outcome, 'done');
+  assert.deepEqual(lostRanges(report), ['payments-0 10..15']);
+  const restored = await deployment.startBroker('original', { url, flags: FAST_GC });
+  assert.deepEqual(await deployment.consume(restored, 'orders'), ORDERS);
+
+  // After the grace period the objects are deleted, and verify says which offsets the backup then lacks.
+  await deleteOrders(deployment, restored, url);
+  await ageObjects(deployment, url, '25 hours');
+  await awaitGarbageCollection(deployment, url);
+  const expired = await verify(deployment, await restore(deployment, backup, 'expired'));
+  assert(expired.unreadable.length > 0);
+  for (const { topic, partition, problem } of expired.unreadable)
+    assert.deepEqual([topic, partition, problem], ['orders', 0, 'missing']);
+}
+
+/** The broker survives the promotion of a standby that has 100 of 600 acknowledged records. */
+async function failoverBackwards(deployment: Deployment): Promise<void> {
+  const python = installConfluentKafka();
+  const { broker, url, standby } = await startWithStaleStandby(deployment, '2s');
+  assert.match(await deployment.log('a'), /cluster\.no_synchronous_standby/);
+  const status = await deployment.cli('cluster', 'status', '--cluster', url);
+  assert.match(status.stdout, /no synchronous standby/i);
+  const oldEpoch = await deployment.sql('select max(leader_epoch) from partitions');
+  await deployment.postgres.postgres('kill-primary');
+  await deployment.postgres.postgres('promote');
+
+  await until('the broker stops', () => !broker.running);
+  for (const directory of ['a', 'empty'])
+    assert.match(await deployment.failedStart(directory, { url }), BOTH_CHOICES);
+  const shown = await deployment.cli('cluster', 'takeover', ...deployment.clusterFlags(url));
+  assert.equal(shown.status, 2, shown.stderr);
+  assert.match(shown.stdout, /^t +0 +100 +599 +500/m);
+  assert.notEqual(await deployment.sql('select blocked from ownership', standby), '');
+
+  assert.equal((await takeover(deployment, url, '--accept-data-loss')).outcome, 'done');
+  const restarted = await deployment.startBroker('a', { url });
+  assert.deepEqual(await deployment.consume(restarted, 't'), numberedValues(0, 100));
+  // librdkafka resumes at offset 600 of the old epoch. It must notice, also once the log has grown past 600.
+  await deployment.produce(restarted, 't', numberedValues(1000, 600));
+  const script = join(import.meta.dirname, 'resume_consumer.py');
+  const resumed = await run(await python, [script, restarted.bootstrap, 't', '600', oldEpoch]);
+  assert.match(resumed.stdout, /log truncation detected at offset 600 .* broker end offset is 100 /);
+}
+
+/** No broker and no data directory survives, and the standby has the newest generation. */
+async function failoverWithoutWitness(deployment: Deployment): Promise<void> {
+  const { broker, url } = await startWithStaleStandby(deployment, '10s');
+  await broker.kill();
+  await deployment.postgres.postgres('kill-primary');
+  await deployment.postgres.postgres('promote');
+  for (const directory of ['empty', 'another'])
+    assert.match(await deployment.failedStart(directory, { url }), BOTH_CHOICES);
+  assert.equal((await takeover(deployment, url)).outcome, 'needs-acceptance');
+}
+
+/** A physical copy that is up to date cannot take the bucket from a live original. */
+async function standbyBesidePrimary(deployment: Deployment): Promise<void> {
+  const { postgres } = deployment;
+  await postgres.postgres('start-replica');
+  await makeAsynchronous(deployment);
+  const original = await deployment.startBroker('original', { flags: ['--lease', '10s'] });
+  await writeOrders(deployment, original);
+  await awaitGeneration(deployment, deployment.url);
+  await postgres.postgres('promote');
+  const url = deployment.urlOf(deployment.database, [postgres.standbyPort]);
+  assert.match(await deployment.failedStart('copy', { url }), BOTH_CHOICES);
+  await awaitGeneration(deployment, deployment.url);
+  assert.deepEqual(await deployment.consume(original, 'orders'), ORDERS);
+}
+
+/** A failover to a synchronous standby needs no operator, whether or not a broker dies with the primary. */
+async function failoverSynchronous(deployment: Deployment): Promise<void> {
+  const { postgres, database } = deployment;
+  await postgres.postgres('start-replica');
+  const url = deployment.urlOf(database, [postgres.primaryPort, postgres.standbyPort]);
+  const survivor = await deployment.startBroker('a', { url });
+  const victim = await deployment.startBroker('b', { url });
+  assert.doesNotMatch(await deployment.log('a'), /no_synchronous_standby/);
+  await writeOrders(deployment, survivor);
+  await victim.kill();
+  await postgres.failOver(0);
+  const standby = deployment.urlOf(database, [postgres.standbyPort]);
+  await awaitGeneration(deployment, standby);
+  await awaitGeneration(deployment, standby);
+  assert.deepEqual(await deployment.consume(await deployment.startBroker('b', { url }), 'orders'), ORDERS);
+  assert(survivor.running);
+}
+
+/** A cluster that was shut down moves to another database without loss, as a role without privileges. */
+async function plannedMove(deployment: Deployment): Promise<void> {
+  const original = await deployment.startBroker('a');
+  await writeOrders(deployment, original);
+  assert.equal((await takeover(deployment, deployment.url)).outcome, 'already-owner');
+  await original.stop();
+  const name = `${deployment.database}_moved`;
+  await deployment.sql(`create role ${name} login`);
+  await deployment.sql(`create database ${name} owner ${name}`);
+  const url = deployment.urlOf(name).replace('postgres@', `${name}@`);
+  await run('pg_restore', ['--no-owner', '--exit-on-error', '--dbname', url, await dump(deployment)]);
+  assert.match(await deployment.failedStart('a', { url }), /copy of the one that owns the bucket/);
+  const report = await takeover(deployment, url);
+  assert.deepEqual([report.outcome, report.lossless], ['done', true]);
+  assert.deepEqual(await deployment.consume(await deployment.startBroker('a', { url }), 'orders'), ORDERS);
+}
+
+/** Acknowledges 600 records in topic `t`, of which the asynchronous standby receives the first 100. */
+async function startWithStaleStandby(deployment: Deployment, lease: string) {
+  const { postgres, database } = deployment;
+  await postgres.postgres('start-replica');
+  await makeAsynchronous(deployment);
+  const url = deployment.urlOf(database, [postgres.primaryPort, postgres.standbyPort]);
+  const standby = deployment.urlOf(database, [postgres.standbyPort]);
+  const broker = await deployment.startBroker('a', { url, flags: ['--lease', lease] });
+  await deployment.createTopic(broker, 't');
+  await deployment.produce(broker, 't', numberedValues(0, 100));
+  await awaitGeneration(deployment, deployment.url);
+  const position = await deployment.sql('select pg_current_wal_lsn()');
+  const holds = async (sql: string): Promise<boolean> => (await deployment.sql(sql, standby)) === 't';
+  await until('the standby has caught up', () => holds(`select pg_last_wal_replay_lsn() >= '${position}'`));
+  await deployment.sql(`alter system set primary_conninfo = ''`, standby);
+  await deployment.sql('select pg_reload_conf()', standby);
+  await until('replication has stopped', () => holds('select count(*) = 0 from pg_stat_wal_receiver'));
+  await deployment.produce(broker, 't', numberedValues(100, 500));
+  return { broker, url, standby };
+}
+
+async function makeAsynchronous(deployment: Deployment): Promise<void> {
+  await deployment.sql('alter system reset synchronous_standby_names');
+  await deployment.sql('select pg_reload_conf()');
+}
+
+async function awaitGeneration(deployment: Deployment, url: string): Promise<void> {
+  const read = (): Promise<string> => deployment.sql('select generation from ownership', url);
+  const before = await read();
+  await until('the generation advances', async () => (await read()) !== before);
+}
+
+async function writeOrders(deployment: Deployment, broker: BrokerProcess): Promise<void> {
+  await deployment.createTopic(broker, 'orders');
+  await deployment.produce(broker, 'orders', ORDERS);
+}
+
+/** Deletes the topic, and waits until every unreferenced object is marked for deletion. */
+async function deleteOrders(deployment: Deployment, broker: BrokerProcess, url: string): Promise<void> {
+  await using kafka = connect({ brokers: [broker.bootstrap] });
+  await kafka.admin.topics.delete('orders');
+  await until('the objects are marked', async () => {
+    await deployment.sql(`update objects set since = since - interval '1 hour' where state = 'used'`, url);
+    const pending = `
+      select exists (select from partitions where deleted) or exists (
+        select from objects where state = 'used' and not exists (select from batches where object_id = id))`;
+    return (await deployment.sql(pending, url)) === 'f';
+  });
+}
+
+function ageObjects(deployment: Deployment, url: string, age: string): Promise<string> {
+  return deployment.sql(`update objects set since = now() - interval '${age}' where state = 'doomed'`, url);
+}
+
+/** Waits until the garbage collector has deleted a decoy whose grace period has ended. */
+async function awaitGarbageCollection(deployment: Deployment, url: string): Promise<void> {
+  const insert = `insert into objects values (gen_random_uuid(), 'doomed', now() - interval '25 hours')`;
+  const id = await deployment.sql(`${insert} returning id`, url);
+  const state = (): Promise<string> => deployment.sql(`select state from objects where id = '${id}'`, url);
+  await until('the garbage collector has run', async () => (await state()) === 'removed');
+}
+
+async function dump(deployment: Deployment): Promise<string> {
+  const file = join(deployment.directory, 'moldau.dump');
+  await run('pg_dump', ['--format=custom', '--file', file, deployment.url]);
+  return file;
+}
+
+/** Returns the URL of the new database. */
+async function restore(deployment: Deployment, file: string, suffix: string): Promise<string> {
+  const url = await deployment.createDatabase(`${deployment.database}_${suffix}`);
+  await run('pg_restore', ['--no-owner', '--exit-on-error', '--dbname', url, file]);
+  return url;
+}
+
+async function verify(deployment: Deployment, url: string, ...flags: string[]): Promise<VerifyReport> {
+  const report = await command<VerifyReport>(deployment, url, 'verify', flags);
+  assert.equal(report.status, report.unreadable.length > 0 ? 1 : 0);
+  return report;
+}
+
+async function takeover(deployment: Deployment, url: string, ...flags: string[]): Promise<TakeoverReport> {
+  const report = await command<TakeoverReport>(deployment, url, 'takeover', flags);
+  assert.equal(report.status === 0, report.outcome === 'done' || report.outcome === 'already-owner');
+  return report;
+}
+
+async function command<Report>(
+  deployment: Deployment,
+  url: string,
+  name: string,
+  flags: readonly string[],
+): Promise<Report & { readonly status: number }> {
+  const args = [...deployment.clusterFlags(url), ...flags, '-o', 'json'];
+  const { status, stdout, stderr } = await deployment.cli('cluster', name, ...args);
+  assert.notEqual(stdout, '', stderr);
+  return { ...(JSON.parse(stdout) as Report), status };
+}
+
+function lostRanges({ lost }: TakeoverReport): string[] {
+  return lost.map(
+    ({ topic, partition, fromOffset, toOffset }) => `${topic}-${partition} ${fromOffset}..${toOffset}`,
+  );
 }

@@ -19,6 +19,7 @@
 //
 // Must stay true: a step that was released is never changed, and statements name their columns, since a newer program may have added some.
 import { JOURNAL_SCHEMA } from './journal-schema.ts';
+import { OWNERSHIP_SCHEMA } from './ownership-schema.ts';
 
 export interface Migration {
   /** Counts from 1 without a gap. */
@@ -230,5 +231,12 @@ export const MIGRATIONS: readonly Migration[] = [
         add column health_answered  bigint not null default 0,
         add column health_problems  text[];
     `,
+  },
+  {
+    version: 10,
+    name: 'bucket ownership',
+    // Until the last older process has stopped, it deletes without a grace period or proof of ownership.
+    needs: 6,
+    sql: OWNERSHIP_SCHEMA,
   },
 ];

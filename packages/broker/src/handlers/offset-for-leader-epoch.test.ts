@@ -30,3 +30,24 @@ test('the epoch in force reaches to the high watermark; later ones are not known
     assert.deepEqual(await endOf(0, 1), [ErrorCode.UNKNOWN_LEADER_EPOCH, -1, -1]);
     assert.deepEqual(await endOf(0, -1, 'none'), [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, -1, -1]);
   }));
+
+test('an epoch without records ends at the end of the log once a later epoch has begun', () =>
+  simulate({}, async (cluster) => {
+    const client = await cluster.connect();
+    await createTopic(client, 'topic');
+    await produce(client, 'topic', batchOf(['a', 'b']));
+    await cluster.running.brokers[0]!.services.metadata.propose((image) => {
+      const state = { ...image.topics.get('topic')!.partitions[0]!, leaderEpoch: 1000 };
+      return {
+        changes: [{ kind: 'partition-changed', topic: 'topic', partition: 0, state }],
+        answer: undefined,
+      };
+    });
+    const topics = [
+      { topic: 'topic', partitions: [{ partition: 0, currentLeaderEpoch: 1000, leaderEpoch: 7 }] },
+    ];
+    const request = { replicaId: -1, topics };
+    const response = await ask(client, offsetForLeaderEpochRequest, offsetForLeaderEpochResponse, request);
+    const { errorCode, leaderEpoch, endOffset } = response.topics[0]!.partitions[0]!;
+    assert.deepEqual([errorCode, leaderEpoch, endOffset], [ErrorCode.NONE, 0, 2]);
+  }));

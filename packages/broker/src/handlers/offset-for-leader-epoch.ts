@@ -54,7 +54,15 @@ function endOffset(services: Services, topic: string, asked: OffsetForLeaderPart
       endOffset: led.partition.highWatermark,
     });
   }
-  const known = led.partition.log.endOffsetOfEpoch(asked.leaderEpoch);
+  const { log, highWatermark } = led.partition;
+  // Kafka registers an epoch when its leader is elected, whereas the log only knows epochs that have records.
+  // An epoch after the last record therefore ends at the end of the log. After data loss, this is how a
+  // consumer learns where the log was truncated (KIP-320).
+  const isAfterLastRecord =
+    asked.leaderEpoch > (log.latestEpoch ?? -1) && asked.leaderEpoch < led.image.leaderEpoch;
+  const known = isAfterLastRecord
+    ? { epoch: log.latestEpoch ?? asked.leaderEpoch, endOffset: highWatermark }
+    : log.endOffsetOfEpoch(asked.leaderEpoch);
   return newEpochEndOffset({
     partition: asked.partition,
     leaderEpoch: known?.epoch ?? -1,

@@ -159,6 +159,8 @@ function appendTo(
       `The topic ${name} is the broker's own; clients do not write to it.`,
     );
   }
+  if (services.logs.readOnly === true)
+    return refused(ErrorCode.POLICY_VIOLATION, 'The broker runs with --read-only and accepts no records.');
   const { partition, image } = led;
   // Replicas share their data: a record is as durable when the other brokers are away.
   if (request.acks === ALL_REPLICAS && image.replicas.length < partition.config.minInsyncReplicas) {

@@ -202,6 +202,8 @@ export interface PartitionLog {
 
 /** All logs of one process, with what they share: the group commit, the memory budget. */
 export interface LogStore {
+  /** True on a copy of a cluster's database (`--read-only`). Produce requests are rejected. */
+  readonly readOnly?: boolean;
   /**
    * Opens the log, creating nothing until the first append. Recovers it, calling `observer.restore` and `replay`, before it resolves.
    * @param leaderEpoch the epoch in which this process leads the partition: batches of another are not appended. A store that only one process

@@ -2,12 +2,12 @@
 //
 // Imported when a cluster is asked for: the libraries for PostgreSQL and the object store come with it.
 import { openBucket, type BucketOptions } from '@moldau/runtime/node/open-bucket.ts';
+import { admitToBucket } from '../cluster-ownership.ts';
 import type { Database, Statement } from '../database/database.ts';
 import { migrate as makeTables } from '../database/migrate.ts';
 import { checkPostgresConnections, openPostgres } from '../database/postgres-database.ts';
-import { probeObjectStore } from '../log/cluster/object-store-probe.ts';
 import { openSharedLogStore } from '../log/cluster/shared-log-store.ts';
-import { checkStoreIdentity, hasStore } from '../log/cluster/store-identity.ts';
+import { hasStore } from '../log/cluster/store-identity.ts';
 import { openPostgresMetadataStore } from '../metadata/postgres/postgres-metadata-store.ts';
 import { checkServer } from '../metadata/postgres/server-check.ts';
 import type { Logger } from '../telemetry/logger.ts';
@@ -20,6 +20,9 @@ export interface ClusterPlaceOptions extends BucketOptions {
   readonly logger: Logger;
   readonly onFatal: (reason: Error) => void;
 }
+
+/** Only paces the wait after a restart of PostgreSQL. */
+const OWNERSHIP_INTERVAL_MS = 6000;
 
 const ALIVE: Statement = {
   name: '',
@@ -39,8 +42,14 @@ export async function openClusterPlace(options: ClusterPlaceOptions): Promise<Pl
     await checkThatNobodyIsThere(database);
     const objects = await openBucket({ ...options, isInUse: await hasStore(database) });
     undo.push(async () => objects.close());
-    await probeObjectStore(objects, { clock, random });
-    await checkStoreIdentity(database, objects, random);
+    // A migration never deletes objects, so it does not need to advance the generation.
+    await admitToBucket({
+      ...options,
+      database,
+      objects,
+      intervalMs: OWNERSHIP_INTERVAL_MS,
+      readOnly: false,
+    });
     const metadata = await openPostgresMetadataStore({ ...options, database });
     undo.push(() => metadata.close());
     const { onFatal } = options;

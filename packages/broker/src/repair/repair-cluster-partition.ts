@@ -62,7 +62,7 @@ export interface LostOffsets extends OffsetRange {
 export async function repairClusterPartition(options: RepairOptions): Promise<LostOffsets[] | undefined> {
   const { database, random, topic, partition } = options;
   // In the wrong bucket every object would look lost.
-  await checkStoreIdentity(database, options.objects, random);
+  await checkStoreIdentity(database, options.objects);
   const metadata = await openPostgresMetadataStore({ ...options, logger: silentLogger(), onFatal: () => {} });
   const tables = new PostgresSequencer(database);
   try {

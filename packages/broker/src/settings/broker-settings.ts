@@ -47,6 +47,8 @@ export interface BrokerSettings {
   readonly metadataSnapshotAfterBytes: number;
   readonly clockJump: JumpLimits;
   readonly replicaReplaceDelayMs: number;
+  readonly clusterDeletionGraceMs: number;
+  readonly clusterGcIntervalMs: number;
 
   readonly quotaWindowNum: number;
   readonly quotaWindowSizeSeconds: number;
@@ -222,6 +224,8 @@ function typed(values: SettingValues, given: ReadonlyMap<string, string>): Broke
       delayMs: values.number('moldau.clock.jump.delay.ms'),
     },
     replicaReplaceDelayMs: values.number('moldau.replica.replace.delay.ms'),
+    clusterDeletionGraceMs: values.number('moldau.cluster.deletion.grace.ms'),
+    clusterGcIntervalMs: values.number('moldau.cluster.gc.interval.ms'),
     quotaWindowNum: values.number('quota.window.num'),
     quotaWindowSizeSeconds: values.number('quota.window.size.seconds'),
     controllerQuotaWindowNum: values.number('controller.quota.window.num'),

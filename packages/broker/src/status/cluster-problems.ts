@@ -10,8 +10,10 @@ const UNDEFINED_COLUMN = '42703';
 export function statusProblems({
   processes,
   leaderless,
-}: Pick<ClusterStatus, 'processes' | 'leaderless'>): string[] {
+  blocked,
+}: Pick<ClusterStatus, 'processes' | 'leaderless' | 'blocked'>): string[] {
   const problems: string[] = [];
+  if (blocked !== null) problems.push(`This database does not own its bucket. ${blocked}`);
   if (processes.every(({ leaseMs }) => leaseMs < 0)) problems.push('No broker is running.');
   else if (leaderless > 0) problems.push(`Partitions without a leader: ${leaderless}.`);
   for (const process of processes) {

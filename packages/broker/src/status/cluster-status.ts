@@ -8,6 +8,8 @@
 import type { Clock, Random } from '@moldau/runtime';
 import type { Database, Statement } from '../database/database.ts';
 import type { MetadataImage } from '../image/image.ts';
+import { explainOwnership } from '../log/cluster/ownership/ownership-error.ts';
+import type { BlockReason } from '../log/cluster/ownership/ownership-tables.ts';
 import { openPostgresMetadataStore } from '../metadata/postgres/postgres-metadata-store.ts';
 import { silentLogger } from '../telemetry/logger.ts';
 
@@ -44,6 +46,10 @@ export interface ClusterStatus {
   /** Partitions that nobody leads. */
   readonly leaderless: number;
   readonly storage: StorageStatus;
+  /** False if commits wait for no standby, so that a failover can lose acknowledged records. */
+  readonly synchronousStandby: boolean;
+  /** Why brokers refuse to start on this database, and what to do. Null if they start. */
+  readonly blocked: string | null;
 }
 
 export interface StorageStatus {
@@ -54,7 +60,7 @@ export interface StorageStatus {
   /** Rows that say where batches lie. */
   readonly rows: number;
   readonly objects: number;
-  /** Objects that nobody needs any more, and that are about to be removed. */
+  /** Objects that nobody needs any more, and that are deleted after the grace period. */
   readonly endedObjects: number;
   /** The whole database with its indexes. */
   readonly databaseBytes: number;
@@ -68,6 +74,13 @@ const IS_THERE: Statement = {
   name: '',
   text: `select to_regclass('metadata_snapshot') is not null as there`,
 };
+
+const DURABILITY: Statement = {
+  name: '',
+  text: `select current_setting('synchronous_standby_names') <> '' as "synchronousStandby",
+    to_regclass('ownership') is not null as "hasOwnership"`,
+};
+const BLOCKED: Statement = { name: '', text: 'select blocked from ownership' };
 
 const PROCESSES: Statement = {
   name: '',
@@ -122,10 +135,23 @@ export async function clusterStatus(
   await metadata.close();
   const processes = await database.query<ProcessStatus>(PROCESSES);
   const [storage] = await database.query<StorageStatus>(STORAGE);
-  return { ...statusOf(metadata.image), processes, storage: storage! };
+  return { ...statusOf(metadata.image), processes, storage: storage!, ...(await durabilityOf(database)) };
 }
 
-function statusOf(image: MetadataImage): Omit<ClusterStatus, 'processes' | 'storage'> {
+type Durability = Pick<ClusterStatus, 'synchronousStandby' | 'blocked'>;
+
+async function durabilityOf(database: Database): Promise<Durability> {
+  const [server] = await database.query<{ synchronousStandby: boolean; hasOwnership: boolean }>(DURABILITY);
+  // The tables may be older than this program.
+  const [row] = server!.hasOwnership ? await database.query<{ blocked: BlockReason | null }>(BLOCKED) : [];
+  const reason = row?.blocked ?? null;
+  return {
+    synchronousStandby: server!.synchronousStandby,
+    blocked: reason === null ? null : explainOwnership(reason),
+  };
+}
+
+function statusOf(image: MetadataImage): Omit<ClusterStatus, 'processes' | 'storage' | keyof Durability> {
   const leads = new Map<number, number>();
   let partitions = 0;
   for (const topic of image.topics.values())

@@ -11,6 +11,9 @@ import { clusterOption, withClusterDatabase } from './cluster-database.ts';
 /** Amazon's list prices for S3 Standard in us-east-1, in dollars. */
 const PRICE = { putsBy1000: 0.005, gigabyteMonth: 0.023 };
 
+const NO_STANDBY =
+  'Warning: PostgreSQL has no synchronous standby. A failover can lose acknowledged records.';
+
 interface StatusOptions {
   readonly cluster?: string;
   readonly probe: boolean;
@@ -87,13 +90,14 @@ function shown(status: ClusterStatus, problems: readonly string[]): View {
           ['rows', countText(storage.rows)],
           [
             'objects',
-            `${countText(storage.objects)}, and ${countText(storage.endedObjects)} about to be removed`,
+            `${countText(storage.objects)}, and ${countText(storage.endedObjects)} awaiting deletion`,
           ],
           ['database', bytesText(storage.databaseBytes)],
           ['written', `${countText(storage.objectsWritten)} objects${since}: $${putsUsd.toFixed(2)}`],
           ['storage', `$${monthUsd.toFixed(2)} a month, at Amazon's list price`],
         ],
       },
+      ...(status.synchronousStandby ? [] : [NO_STANDBY]),
       ...(problems.length > 0 ? [problems.map((problem) => `✗ ${problem}`).join('\n')] : []),
     ],
   };

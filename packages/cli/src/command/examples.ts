@@ -51,6 +51,8 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'cluster status': ['moldau cluster status --cluster postgres://moldau@db.example/moldau -o json'],
   'cluster decommission': ['moldau cluster decommission 3 --cluster postgres://moldau@db.example/moldau'],
   'cluster repair': ['moldau cluster repair orders 3', 'moldau cluster repair orders 3 --accept-data-loss'],
+  'cluster verify': ['moldau cluster verify --cluster postgres://db/restored --bucket s3://records'],
+  'cluster takeover': ['moldau cluster takeover --cluster postgres://db/restored --bucket s3://records'],
   'transactions list': ['moldau transactions list --hanging'],
   'transactions describe': ['moldau transactions describe payments-1'],
   'transactions abort': [

@@ -12,7 +12,7 @@
 // Latencies can be set and multiplied.
 //
 // It finds mistakes in whoever writes, and ends the whole run with them, as a caller might take them for one more error of the store:
-//   - a key that is written again with other bytes, even after the object was removed;
+//   - a key that is written again with other bytes, even after the object was removed (except by conditional writes);
 //   - bytes that change while they are being written.
 //
 // Without a scheduler every latency is one promise job: for tests that have no simulated time.
@@ -112,7 +112,9 @@ export class SimulatedObjectStore implements ObjectStore {
         throw new ObjectStoreError('EXISTS', `There is an object ${key} already (simulated)`);
       }
       const digest = hash('sha1', sent);
-      assert.equal(this.#written.get(key) ?? digest, digest, `${key} was written again with other bytes`);
+      // Conditional writers compete for a key, and a late one may find it deleted.
+      if (options.onlyNew !== true)
+        assert.equal(this.#written.get(key) ?? digest, digest, `${key} was written again with other bytes`);
       this.#written.set(key, digest);
       this.#objects.set(key, sent);
     });

@@ -13,6 +13,7 @@ import type { SharedLogSettings } from './settings.ts';
 import { ClusterLogStore } from './shared-log-store.ts';
 import { SimulatedSequencer, type LeftOut } from './simulated-sequencer.ts';
 import { SimulatedUpkeep } from './simulated-upkeep.ts';
+import { UNGUARDED_DELETION } from './sweeper.ts';
 import { TurnSequencer } from './turn-sequencer.ts';
 import { Unreliable, databaseFaults } from './unreliable.ts';
 
@@ -81,6 +82,7 @@ export class ClusterProcess {
         clock,
         random: scheduler.random.fork(),
         settings,
+        deletion: UNGUARDED_DELETION,
         cleaner: () => world.cleaner,
         logger: { info: (_details, message) => this.infos.push(message), warn: record, error: record },
         onFatal: (reason) => this.fatal.push(reason),

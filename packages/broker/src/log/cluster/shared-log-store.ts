@@ -32,6 +32,7 @@ import { Merger } from './merger.ts';
 import { ObjectIds, newObjectId, writeObject } from './object-ids.ts';
 import { OpenRequests } from './open-requests.ts';
 import { Outage } from './outage.ts';
+import type { LogEnd } from './ownership/ownership-tables.ts';
 import { PostgresSequencer } from './postgres-sequencer.ts';
 import { PostgresUpkeep } from './postgres-upkeep.ts';
 import { ReadCache } from './read-cache.ts';
@@ -42,7 +43,7 @@ import { SharedPartitionLog, type SharedLogContext } from './shared-partition-lo
 import { Snapshots } from './snapshots.ts';
 import { StorageHealth } from './storage-health.ts';
 import { StoredBatches } from './stored-batches.ts';
-import { Sweeper } from './sweeper.ts';
+import { Sweeper, type DeletionPolicy } from './sweeper.ts';
 import { TurnSequencer } from './turn-sequencer.ts';
 import { Uploads } from './uploads.ts';
 import type { Upkeep } from './upkeep.ts';
@@ -57,6 +58,10 @@ export interface SharedLogOptions {
   /** How compaction works; asked whenever it matters, so that changes count at once. */
   readonly cleaner?: () => Partial<CleanerSettings>;
   readonly logger?: LogLogger;
+  /** Without it, no object is ever deleted. */
+  readonly deletion?: DeletionPolicy | undefined;
+  /** Turns off merging, compaction, retention and garbage collection. Default false. */
+  readonly readOnly?: boolean;
   /** PostgreSQL has forgotten what it had confirmed: the process must stop. Called once. */
   readonly onFatal: (reason: LogError) => void;
 }
@@ -64,7 +69,7 @@ export interface SharedLogOptions {
 /** The tables are there already. The database and the object store are the caller's to close, after the store. */
 export async function openSharedLogStore(
   options: SharedLogOptions & { readonly database: Database },
-): Promise<SharedLogStore> {
+): Promise<ClusterLogStore> {
   const { database } = options;
   const sequencer = new PostgresSequencer(database);
   return new ClusterLogStore(options, {
@@ -105,6 +110,7 @@ export class ClusterLogStore implements SharedLogStore {
   readonly #health: StorageHealth | undefined;
   readonly #open = new Map<string, SharedPartitionLog>();
   readonly followed: Followers;
+  readonly readOnly: boolean;
   #retention: Timer | undefined;
   #failure: LogError | undefined;
   #closing: Promise<void> | undefined;
@@ -164,8 +170,20 @@ export class ClusterLogStore implements SharedLogStore {
     const members = (): Iterable<SharedPartitionLog> => this.#open.values();
     this.#merger = new Merger({ clock, settler, upkeep, objects, ids, logger, settings, members });
     this.#compactor = new Compactor({ clock, logger, cleaner, logs: members });
-    this.#sweeper = new Sweeper({ clock, random, settler, upkeep, objects, logger, settings });
-    this.#retentionLater();
+    const { deletion, readOnly = false } = options;
+    this.#sweeper = new Sweeper({ clock, random, settler, upkeep, objects, deletion, logger, settings });
+    this.readOnly = readOnly;
+    if (readOnly) void this.#stopMaintenance();
+    else this.#retentionLater();
+  }
+
+  /** The committed end offsets of the partitions that are open here. */
+  acknowledged(): LogEnd[] {
+    return Array.from(this.#open.values(), ({ id, leaderEpoch, durableEndOffset }) => ({
+      ...id,
+      leaderEpoch,
+      endOffset: durableEndOffset,
+    }));
   }
 
   get pressure(): boolean {
@@ -235,7 +253,8 @@ export class ClusterLogStore implements SharedLogStore {
   }
 
   async checkHealth(): Promise<readonly StorageProblem[]> {
-    return this.#health?.check() ?? [];
+    // The check writes to the bucket.
+    return this.readOnly ? [] : (this.#health?.check() ?? []);
   }
 
   close(): Promise<void> {
@@ -254,12 +273,16 @@ export class ClusterLogStore implements SharedLogStore {
     this.#uploads.stop();
     this.#commit.stop();
     this.#snapshots.stop();
-    const upkeep = Promise.all([this.#merger.stop(), this.#compactor.stop(), this.#sweeper.stop()]);
+    const upkeep = this.#stopMaintenance();
     // The next owner reads what is missing from the log itself.
     if (this.#failure === undefined) await this.#snapshots.saveAll().catch(() => {});
     for (const log of this.#open.values()) log.end(new LogError('CLOSED', 'The log store is closed.'));
     await upkeep;
     this.#tables.close?.();
+  }
+
+  async #stopMaintenance(): Promise<void> {
+    await Promise.all([this.#merger.stop(), this.#compactor.stop(), this.#sweeper.stop()]);
   }
 
   #retentionLater(): void {
@@ -283,9 +306,7 @@ export class ClusterLogStore implements SharedLogStore {
 
   #fail(reason: LogError): void {
     this.#failure = reason;
-    void this.#merger.stop();
-    void this.#compactor.stop();
-    void this.#sweeper.stop();
+    void this.#stopMaintenance();
     this.#uploads.stop();
     this.#snapshots.stop();
     for (const log of this.#open.values()) log.end(reason);

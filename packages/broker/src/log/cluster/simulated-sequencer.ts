@@ -77,6 +77,20 @@ export class SimulatedSequencer implements SequencerTables {
     this.now = now;
   }
 
+  /** An independent copy of all tables, as a backup or a standby has them. */
+  copy(): SimulatedSequencer {
+    const copy = new SimulatedSequencer(this.#leftOut, this.now);
+    for (const [name, partition] of this.#byName) {
+      const copied = { ...partition, rows: [...partition.rows], aborted: [...partition.aborted] };
+      copy.partitions.push(copied);
+      copy.#byName.set(name, copied);
+    }
+    for (const [id, object] of this.objects) copy.objects.set(id, { ...object });
+    for (const [writer, turn] of this.#turns) copy.#turns.set(writer, turn);
+    copy.entries = [...this.entries];
+    return copy;
+  }
+
   /** An object counts from now on. */
   use(object: string): void {
     this.objects.set(object, { state: 'used', sinceMs: this.now() });

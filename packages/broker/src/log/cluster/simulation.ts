@@ -24,7 +24,7 @@ import type { LeftOut } from './simulated-sequencer.ts';
 const PROCESSES = 3;
 const PARTITIONS = 3;
 const KB = 1024;
-const ID_AT = 61;
+export const ID_AT = 61;
 const CONFIG = { ...TEST_CONFIG, retentionMs: RETENTION_MS };
 
 export interface SimulationOptions {
@@ -34,7 +34,7 @@ export interface SimulationOptions {
   readonly leftOut?: LeftOut & RemovedClockAndReadGuards;
 }
 
-interface Append {
+export interface Append {
   readonly id: number;
   readonly partition: number;
   readonly baseOffset: number;
@@ -44,7 +44,7 @@ interface Append {
 }
 
 /** A partition as one process leads it, or believes so. */
-class Lead implements LogObserver {
+export class Lead implements LogObserver {
   readonly partition: number;
   readonly epoch: number;
   log: PartitionLog | undefined;
@@ -383,7 +383,7 @@ class Simulation {
   }
 }
 
-function batchWithId(
+export function batchWithId(
   id: number,
   baseOffset: number,
   records: number,

@@ -20,12 +20,16 @@ describe('the object store of a cluster', { skip: place.missing }, () => {
       await migrate(database);
       const random = new SeededRandom(1);
       const own = new SimulatedObjectStore();
+      const used = new SimulatedObjectStore();
+      await used.put('cluster/another', [Buffer.from('marker')]);
+      await assert.rejects(checkStoreIdentity(database, used), /belongs to another cluster/);
+      assert.equal(await hasStore(database), false);
       // All at once, as processes may start.
-      await Promise.all([1, 2, 3].map(() => checkStoreIdentity(database, own, random)));
+      await Promise.all([1, 2, 3].map(() => checkStoreIdentity(database, own)));
       assert.equal(own.objects.size, 1);
-      await checkStoreIdentity(database, own, random);
+      await checkStoreIdentity(database, own);
       const other = new SimulatedObjectStore();
-      await assert.rejects(checkStoreIdentity(database, other, random), { code: 'REFUSED' });
+      await assert.rejects(checkStoreIdentity(database, other), { code: 'REFUSED' });
       assert.equal(other.objects.size, 0);
       assert.equal(await hasStore(database), true);
 
@@ -35,17 +39,14 @@ describe('the object store of a cluster', { skip: place.missing }, () => {
       await new PostgresSequencer(database).reserve([object]);
       await database.query({ name: '', text: `update objects set state = 'used'` });
       const message = (text: RegExp) => ({ code: 'REFUSED', message: text });
-      await assert.rejects(
-        checkStoreIdentity(database, own, random),
-        message(/another bucket.*If it is this one/),
-      );
+      await assert.rejects(checkStoreIdentity(database, own), message(/another bucket.*If it is this one/));
       await own.put(`log/${object}`, [Buffer.from('records')]);
       await assert.rejects(
-        checkStoreIdentity(database, own, random),
-        message(/has gone.*put an object of that name/),
+        checkStoreIdentity(database, own),
+        message(/is missing.*create an object of that name/),
       );
       await own.put(key, [content]);
-      await checkStoreIdentity(database, own, random);
+      await checkStoreIdentity(database, own);
     } finally {
       await database.close();
     }

@@ -1,48 +1,67 @@
-// Whether an object store is the one that has the records of a cluster: a process that was started with another bucket would find nothing of what the others
-// wrote, and they nothing of its own.
+// Ties a database to the bucket prefix that holds its records. A broker started with another prefix would not
+// find what the others wrote. A new database on a used prefix would come up as an empty cluster.
 //
 //   PostgreSQL: store.id  <-- the same -->  object cluster/<id>
 //
-// The first process of a cluster makes both. A copy of the whole bucket is as good as the bucket.
-import { ObjectStoreError, type ObjectStore, type Random } from '@moldau/runtime';
+// The first broker of a cluster creates both. Copies of the database have the same id; ownership/ tells them
+// apart.
+import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
 import type { Queries, Statement } from '../../database/database.ts';
-import { newObjectId, objectKey } from './object-ids.ts';
+import { objectKey } from './object-ids.ts';
 
-const KNOWN: Statement = { name: '', text: 'select id from store' };
-const NOTE: Statement = {
+const MARKERS = 'cluster/';
+const MARKER_TEXT =
+  'A cluster of Moldau keeps its records here. Without this object its processes do not start.\n';
+
+const STORE_ID: Statement = { name: '', text: 'select id from store' };
+const NEW_STORE_ID: Statement = { name: '', text: 'select store_id as id from ownership' };
+const REGISTER: Statement = {
   name: '',
   text: 'insert into store (id) values ($1) on conflict (only_row) do nothing',
 };
-/** A few objects that have records. */
 const SOME_OBJECTS: Statement = {
   name: '',
   text: `select id from objects where state = 'used' order by since desc limit 3`,
 };
 
-/** Whether the cluster has an object store already. @throws DatabaseError (rejects) */
-export async function hasStore(database: Pick<Queries, 'query'>): Promise<boolean> {
-  return (await knownId(database)) !== undefined;
+/** Undefined if the cluster has never used a bucket. @throws DatabaseError (rejects) */
+export async function storeIdOf(database: Queries): Promise<string | undefined> {
+  const [row] = await database.query<{ id: string }>(STORE_ID, []);
+  return row?.id;
 }
 
-/** @throws ObjectStoreError (rejects) `REFUSED`: it is another one, or was damaged; DatabaseError */
-export async function checkStoreIdentity(
-  database: Queries,
-  objects: ObjectStore,
-  random: Random,
-): Promise<void> {
-  const id = (await knownId(database)) ?? (await giveId(database, objects, random));
-  if (await isThere(objects, keyOf(id))) return;
+/** Whether the cluster has a bucket already. @throws DatabaseError (rejects) */
+export async function hasStore(database: Queries): Promise<boolean> {
+  return (await storeIdOf(database)) !== undefined;
+}
+
+/**
+ * Registers a new cluster in the bucket, or checks that an existing one is registered there.
+ *
+ * @returns the store id
+ * @throws ObjectStoreError (rejects) `REFUSED` if this is the wrong prefix; DatabaseError
+ */
+export async function checkStoreIdentity(database: Queries, objects: ObjectStore): Promise<string> {
+  const id = (await storeIdOf(database)) ?? (await register(database, objects));
+  const marker = MARKERS + id;
+  if (await exists(objects, marker)) return id;
   const some = await database.query<{ id: string }>(SOME_OBJECTS, []);
-  const found = await Promise.all(some.map((object) => isThere(objects, objectKey(object.id))));
+  const found = await Promise.all(some.map((object) => exists(objects, objectKey(object.id))));
   throw new ObjectStoreError(
     'REFUSED',
     found.includes(true)
-      ? `${objects.name} has records of this cluster, but the object ${keyOf(id)} has gone. Find out who deletes objects there, and whether records are missing too; then put an object of that name back, whatever is in it.`
-      : `The records of this cluster are not in ${objects.name}, but in another bucket or under another prefix. Start with the --bucket that the other processes of the cluster have. If it is this one, its object ${keyOf(id)} was deleted: put one of that name back, whatever is in it.`,
+      ? `${objects.name} has records of this cluster, but the object ${marker} is missing. Find out what deletes objects there, and run "moldau cluster verify". Then create an object of that name, with any content.`
+      : `The records of this cluster are not in ${objects.name}, but in another bucket or under another prefix. Use the same --bucket as the other brokers. If it is this one, its object ${marker} was deleted: create an object of that name, with any content.`,
   );
 }
 
-async function isThere(objects: ObjectStore, key: string): Promise<boolean> {
+/** Store ids of other clusters in the prefix. Earlier versions allowed that. @throws ObjectStoreError (rejects) */
+export async function otherClusters(objects: ObjectStore, storeId: string): Promise<string[]> {
+  const markers = await objects.list(MARKERS);
+  return markers.map(({ key }) => key.slice(MARKERS.length)).filter((id) => id !== storeId);
+}
+
+async function exists(objects: ObjectStore, key: string): Promise<boolean> {
   try {
     await objects.get(key, { start: 0, length: 1 });
     return true;
@@ -52,21 +71,15 @@ async function isThere(objects: ObjectStore, key: string): Promise<boolean> {
   }
 }
 
-/** Several may do so at once: one of the ids counts. */
-async function giveId(database: Queries, objects: ObjectStore, random: Random): Promise<string> {
-  const id = newObjectId(random);
-  const text =
-    'A cluster of Moldau keeps its records here. Without this object its processes do not start.\n';
-  await objects.put(keyOf(id), [Buffer.from(text)]);
-  await database.query(NOTE, [id]);
-  const known = (await knownId(database))!;
-  if (known !== id) await objects.remove([keyOf(id)]);
-  return known;
+/** Brokers that start together write the same marker, and so does a retry after a crash. */
+async function register(database: Queries, objects: ObjectStore): Promise<string> {
+  const [{ id } = { id: '' }] = await database.query<{ id: string }>(NEW_STORE_ID, []);
+  if ((await otherClusters(objects, id)).length > 0)
+    throw new ObjectStoreError(
+      'REFUSED',
+      `${objects.name} belongs to another cluster, and this database is empty. Check that --cluster names the right database. To recover that cluster, restore a backup of its database. For a new cluster, use an unused prefix.`,
+    );
+  await objects.put(MARKERS + id, [Buffer.from(MARKER_TEXT)]);
+  await database.query(REGISTER, [id]);
+  return id;
 }
-
-async function knownId(database: Pick<Queries, 'query'>): Promise<string | undefined> {
-  const [row] = await database.query<{ id: string }>(KNOWN, []);
-  return row?.id;
-}
-
-const keyOf = (id: string): string => `cluster/${id}`;

@@ -1,35 +1,53 @@
-// Takes away what nobody needs: objects whose upload was never committed, or which no row names any more, and what deleted topics have left. Every process
-// does it now and then; several at once do no harm.
+// The garbage collector. It removes the rows of deleted topics, and objects that were never committed or that
+// no row references any more. Every broker process runs it periodically; concurrent runs are harmless.
+//
+// Invariants:
+//   - This is the only code that deletes record objects.
+//   - An object is deleted only after it has been marked for the whole grace period, by PostgreSQL's clock.
+//     Every backup that is younger than the grace period therefore references only objects that exist.
+//   - Each batch of deletions is authorized after it was selected.
 import type { Clock, ObjectStore, Random, Timer } from '@moldau/runtime';
 
 import type { LogLogger } from '../log-logger.ts';
 import { objectKey } from './object-ids.ts';
 import type { DoomLimits, Upkeep } from './upkeep.ts';
 
-export interface SweeperParts {
+export interface DeletionPolicy {
+  /** How long an unreferenced object is kept for backups, in ms. Read before each run. */
+  graceMs(): number;
+  /** Proves that the database owns the bucket. Returns the ids of the objects that may be deleted. */
+  authorize(candidates: readonly string[]): Promise<readonly string[]>;
+}
+
+/** No grace period and no proof of ownership, for simulations that have only one database. */
+export const UNGUARDED_DELETION: DeletionPolicy = { graceMs: () => 0, authorize: async (ids) => ids };
+
+export interface SweeperOptions {
   readonly clock: Clock;
   readonly random: Random;
-  /** What dead processes have left in the journal may be of deleted topics only: nobody else settles that. */
+  /** A dead broker's journal entries may concern only deleted topics, which no leader materializes. */
   readonly settler: { leftOver(): Promise<void> };
   readonly upkeep: Upkeep;
   readonly objects: ObjectStore;
+  /** Without it, objects are marked but never deleted. */
+  readonly deletion: DeletionPolicy | undefined;
   readonly logger: LogLogger | undefined;
   readonly settings: DoomLimits & { readonly sweepIntervalMs: number };
 }
 
-const ROWS_AT_ONCE = 5000;
+const PURGE_BATCH_ROWS = 5000;
 
 export class Sweeper {
-  readonly #parts: SweeperParts;
+  readonly #options: SweeperOptions;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
   #stopped = false;
-  /** Partitions that had nothing left the last time. */
+  /** Deleted partitions that had no rows in the previous run. */
   #emptied = new Set<number>();
 
-  constructor(parts: SweeperParts) {
-    this.#parts = parts;
-    this.#later();
+  constructor(options: SweeperOptions) {
+    this.#options = options;
+    this.#schedule();
   }
 
   async stop(): Promise<void> {
@@ -38,39 +56,46 @@ export class Sweeper {
     await this.#running;
   }
 
-  /** @throws DatabaseError, ObjectStoreError (rejects): the rest goes the next time */
+  /** @throws DatabaseError, ObjectStoreError, OwnershipError (rejects); the next run continues the work */
   async run(): Promise<void> {
-    const { settler, upkeep, objects, settings } = this.#parts;
+    const { settler, upkeep, deletion, settings } = this.#options;
     await settler.leftOver();
-    while (!this.#stopped && (await upkeep.purge(ROWS_AT_ONCE)));
+    while (!this.#stopped && (await upkeep.purge(PURGE_BATCH_ROWS)));
     const emptied = await upkeep.emptied();
-    const forgotten = emptied.filter((partition) => this.#emptied.has(partition));
-    if (forgotten.length > 0) await upkeep.forget(forgotten);
+    const stillEmpty = emptied.filter((partition) => this.#emptied.has(partition));
+    if (stillEmpty.length > 0) await upkeep.forget(stillEmpty);
     this.#emptied = new Set(emptied);
     await upkeep.doom(settings);
+    if (deletion !== undefined) await this.#deleteObjects(deletion);
+  }
+
+  async #deleteObjects(deletion: DeletionPolicy): Promise<void> {
+    const { clock, upkeep, objects, settings } = this.#options;
+    // A forward jump of PostgreSQL's clock must not shorten the grace period.
+    const lagMs = clock.expiryLagMs?.() ?? 0;
+    // Reads that are in flight need their own, shorter grace period even if backups need none.
+    const limits = { ...settings, graceMs: Math.max(settings.graceMs, deletion.graceMs()) + lagMs };
     while (!this.#stopped) {
-      const doomed = await upkeep.doomed(settings);
-      if (doomed.length === 0) return;
-      await objects.remove(doomed.map(objectKey));
-      await upkeep.removed(doomed, settings);
+      const candidates = await upkeep.doomed(limits);
+      const authorized = candidates.length === 0 ? [] : await deletion.authorize(candidates);
+      if (authorized.length === 0) return;
+      await objects.remove(authorized.map(objectKey));
+      await upkeep.removed(authorized, limits);
     }
   }
 
-  #later(): void {
-    const { clock, random, logger, settings } = this.#parts;
-    // Processes that started together do not go on so.
-    const ms = settings.sweepIntervalMs / 2 + random.integer(settings.sweepIntervalMs);
-    this.#timer = clock.setTimer(ms, () => {
+  #schedule(): void {
+    const { clock, random, logger, settings } = this.#options;
+    // Jitter spreads out brokers that started together.
+    const delayMs = settings.sweepIntervalMs / 2 + random.integer(settings.sweepIntervalMs);
+    this.#timer = clock.setTimer(delayMs, () => {
       this.#running = this.run()
-        .catch((error: unknown) => {
-          logger?.warn(
-            { err: error },
-            'What nobody needs any more could not be removed; it is tried again later.',
-          );
+        .catch((err: unknown) => {
+          logger?.warn({ event: 'storage.gc_failed', err }, 'storage garbage collection failed, will retry');
         })
         .finally(() => {
           this.#running = undefined;
-          if (!this.#stopped) this.#later();
+          if (!this.#stopped) this.#schedule();
         });
     });
   }

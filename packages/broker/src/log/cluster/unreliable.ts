@@ -13,10 +13,11 @@ import { SimulatedFaults } from '@moldau/runtime/simulated/simulated-faults.ts';
 import type { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
 
 import { DatabaseError } from '../../database/database.ts';
+import type { OwnershipTables } from './ownership/ownership-tables.ts';
 import type { SequencerTables } from './sequencer-tables.ts';
 import type { Upkeep } from './upkeep.ts';
 
-export type DatabaseOperation = keyof SequencerTables | keyof Upkeep;
+export type DatabaseOperation = keyof SequencerTables | keyof Upkeep | keyof OwnershipTables;
 export type DatabaseFault = 'FAILED' | 'CONFLICT' | 'LOST' | 'DROPPED' | 'LATE';
 export type DatabaseFaults = SimulatedFaults<DatabaseOperation, DatabaseFault>;
 
@@ -58,6 +59,15 @@ export function databaseFaults(): DatabaseFaults {
       purge: COMMIT,
       emptied: QUERY,
       forget: COMMIT,
+      read: QUERY,
+      prepare: COMMIT,
+      confirmGeneration: COMMIT,
+      block: COMMIT,
+      acknowledgedEnds: QUERY,
+      logEnds: QUERY,
+      vouch: COMMIT,
+      sessions: QUERY,
+      finishTakeover: COMMIT,
     },
     ['FAILED', 'CONFLICT', 'LOST', 'DROPPED', 'LATE'],
   );
@@ -80,7 +90,7 @@ export class Unreliable {
   }
 
   /** `world` as the process reaches it. */
-  reach<World extends SequencerTables | Upkeep>(world: World): World {
+  reach<World extends SequencerTables | Upkeep | OwnershipTables>(world: World): World {
     return new Proxy(world, {
       get: (target, operation) => {
         const method = Reflect.get(target, operation) as (...args: unknown[]) => Promise<unknown>;
@@ -134,8 +144,9 @@ export class Unreliable {
       } else {
         scheduler.schedule(oneWay, random, () => {
           const outcome = work();
+          // A rejection reaches the caller later, or never.
+          outcome.catch(() => {});
           if (fault === 'LOST') {
-            outcome.catch(() => {});
             giveUp();
             return;
           }

@@ -18,6 +18,8 @@ export interface ClusterIdentity {
   readonly folder: string;
   readonly seen: Link;
   readonly session?: KnownSession | undefined;
+  /** The generation of the last takeover when `seen` was written. Absent in files of earlier versions. */
+  readonly takeover?: number;
 }
 
 export class IdentityFile {

@@ -31,6 +31,10 @@ export interface ClusterOptions {
   readonly brokers: number;
   /** The first of their ids, when they were set; otherwise the cluster gives them. */
   readonly brokerIds?: number | undefined;
+  /** The generation of the last takeover. What the data directory remembers from before it is void. Default 0. */
+  readonly takeover?: number;
+  /** The database is a copy: its inherited brokers are removed, and the data directory records nothing. */
+  readonly readOnly?: boolean;
   /** The process must end: going on could lose or contradict what was acknowledged. The message says what to do. */
   readonly onFatal: (reason: Error) => void;
 }
@@ -83,7 +87,7 @@ export class ClusterError extends Error {
 export function lostHistory(database: string, what: string): ClusterError {
   return new ClusterError(
     'LOST',
-    `PostgreSQL ${database} has lost what it had acknowledged: ${what} is not in it. Either a standby took over that did not have everything, or an old backup was restored; acknowledged records are probably missing, too. Stop all brokers and make the server that has everything the primary again. If there is none, delete metadata/cluster.json in every data folder: the brokers then start with what this server has.`,
+    `PostgreSQL ${database} has lost what it had acknowledged: ${what} is not in it. Either a standby took over that did not have everything, or an old backup was restored; acknowledged records are probably missing, too. Stop all brokers and make the server that has everything the primary again. If there is none, run "moldau cluster takeover" to see the loss and accept it.`,
   );
 }
 

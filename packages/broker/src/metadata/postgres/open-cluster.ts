@@ -5,12 +5,13 @@ import { newCluster } from '../new-cluster.ts';
 import { ClusterError, lostHistory, type Cluster, type ClusterOptions } from './cluster.ts';
 import { IdentityFile, type ClusterIdentity } from './cluster-identity.ts';
 import { ClusterMember } from './cluster-member.ts';
+import { classifySessions, endSessions } from './inherited-sessions.ts';
 import { holds } from './metadata-tables.ts';
 import { openPostgresMetadataStore, type PostgresMetadataStore } from './postgres-metadata-store.ts';
 import { checkServer } from './server-check.ts';
 import { wentBack, type KnownSession } from './sessions.ts';
 
-/** A restored backup that is not older than that may go unnoticed. */
+/** How often the lease is recorded, in ms. Bucket ownership detects a backup that is younger. */
 const REMEMBER_LEASE_MS = 30_000;
 
 /**
@@ -27,13 +28,14 @@ export async function openCluster(options: ClusterOptions): Promise<Cluster> {
   try {
     const found = metadata.image.clusterId;
     if (identity.cluster !== '' && identity.cluster !== found) throw foreign(file, identity, database, found);
-    if (!(await holds(database, identity.seen))) {
-      throw lostHistory(database.name, `version ${identity.seen.version} of the metadata`);
-    }
-    // The metadata may not have changed since a backup, and records were written all the same.
-    if (await wentBack(database, identity.session)) throw lostHistory(database.name, 'the last lease');
+    const { takeover = 0, readOnly = false } = options;
+    if (readOnly) await endSessions(metadata, (await classifySessions(database, options.clock)).inherited);
+    else if (takeover <= (identity.takeover ?? 0)) await checkHistory(database, identity);
     const cluster = await clusterIdOf(metadata, options);
-    const remember = remembering(file, { ...identity, cluster }, metadata, options);
+    // The history of a copy would look like lost data if the directory were later used with the original.
+    const remember = readOnly
+      ? async (): Promise<void> => {}
+      : remembering(file, { ...identity, cluster, takeover }, metadata, options);
     await remember(identity.session);
     const member: ClusterMember = new ClusterMember(options, {
       metadata,
@@ -47,6 +49,14 @@ export async function openCluster(options: ClusterOptions): Promise<Cluster> {
     await metadata.close();
     throw error;
   }
+}
+
+/** @throws ClusterError `LOST` if the database has less than the data directory remembers */
+async function checkHistory(database: Database, { seen, session }: ClusterIdentity): Promise<void> {
+  if (!(await holds(database, seen)))
+    throw lostHistory(database.name, `version ${seen.version} of the metadata`);
+  // The metadata may not have changed since a backup, although records were written.
+  if (await wentBack(database, session)) throw lostHistory(database.name, 'the last lease');
 }
 
 function foreign(

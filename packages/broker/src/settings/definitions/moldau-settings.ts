@@ -31,6 +31,23 @@ export const MOLDAU_SETTINGS: readonly SettingDefinition[] = [
     '[1,...]',
     'Connections to one broker of a user who has logged in, or shown a certificate; more are closed.',
   ),
+  {
+    ...own(
+      'moldau.cluster.deletion.grace.ms',
+      'LONG',
+      '86400000',
+      '[0,...,315360000000]',
+      'Cluster mode: how long an unreferenced object stays in the bucket. A PostgreSQL backup that is younger than this is a complete backup. The lowest value of any broker takes effect.',
+    ),
+    dynamic: 'cluster-wide',
+  },
+  own(
+    'moldau.cluster.gc.interval.ms',
+    'INT',
+    '60000',
+    '[100,...,86400000]',
+    'Cluster mode: the average time between two garbage collection runs of one broker.',
+  ),
   own(
     'moldau.max.waiting.fetches',
     'INT',

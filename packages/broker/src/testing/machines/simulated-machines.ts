@@ -21,6 +21,7 @@ import type { Broker } from '../../broker.ts';
 import { ClusterLogStore } from '../../log/cluster/shared-log-store.ts';
 import { SimulatedSequencer, type LeftOut } from '../../log/cluster/simulated-sequencer.ts';
 import { SimulatedUpkeep } from '../../log/cluster/simulated-upkeep.ts';
+import { UNGUARDED_DELETION } from '../../log/cluster/sweeper.ts';
 import { databaseFaults, Unreliable } from '../../log/cluster/unreliable.ts';
 import { brokerSettingsFrom } from '../../settings/broker-settings.ts';
 import { startBrokers, type RunningBrokers } from '../../start-brokers.ts';
@@ -158,7 +159,7 @@ export class SimulatedMachines implements SimulatedBrokers {
       const sequencer = database.reach(this.sequencer);
       const upkeep = database.reach(new SimulatedUpkeep(this.sequencer));
       const logs = new ClusterLogStore(
-        { objects, clock, random, onFatal, settings: SETTINGS },
+        { objects, clock, random, onFatal, settings: SETTINGS, deletion: UNGUARDED_DELETION },
         { sequencer, upkeep },
       );
       return {

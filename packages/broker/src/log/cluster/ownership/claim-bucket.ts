@@ -1,0 +1,94 @@
+// The bucket's side of a takeover: what the database lacks, and the generation that fences the old owner.
+// recovery/takeover.ts adds the changes to the metadata.
+import { ObjectStoreError, type Random } from '@moldau/runtime';
+import { newToken } from './bucket-ownership.ts';
+import { isWrittenBy, type Generation, type Generations } from './generations.ts';
+import { highestEnds, type LogEnd, type OwnershipState, type OwnershipTables } from './ownership-tables.ts';
+
+/** A live owner advances every few seconds, so it cannot win this many races in a row. */
+const CLAIM_ATTEMPTS = 20;
+
+/** Offsets that were acknowledged and are not in the database. */
+export interface LostRange {
+  readonly topicId: string;
+  readonly topic: string | undefined;
+  readonly partition: number;
+  /** The database's log end offset. Undefined if the database does not have the partition. */
+  readonly fromOffset: number | undefined;
+  /** The highest log end offset known. The true one may be higher. */
+  readonly toOffset: number;
+}
+
+export interface TakeoverAssessment {
+  readonly state: OwnershipState;
+  readonly head: Generation | undefined;
+  /** True if brokers can use the database as it is. */
+  readonly isOwner: boolean;
+  /** True only if the old cluster was shut down and the database has everything up to that shutdown. */
+  readonly isLossless: boolean;
+  readonly lost: readonly LostRange[];
+  /** The highest end offsets and leader epochs of the old cluster, by partitionKey(). */
+  readonly known: ReadonlyMap<string, LogEnd>;
+}
+
+/** Changes nothing. @throws DatabaseError, ObjectStoreError (rejects) */
+export async function assessTakeover(
+  tables: OwnershipTables,
+  generations: Generations,
+): Promise<TakeoverAssessment> {
+  let head = await generations.head();
+  const state = await tables.read();
+  // The brokers of this database may have advanced between the two reads.
+  if ((head?.generation ?? 0) < state.generation) head = await generations.head();
+  const known = highestEnds(await generations.lastEnds(), await tables.acknowledgedEnds());
+  const stored = highestEnds(await tables.logEnds(true));
+  const lost = [...known].flatMap(([key, { topicId, topic, partition, endOffset }]) => {
+    const fromOffset = stored.get(key)?.endOffset;
+    return endOffset > (fromOffset ?? 0)
+      ? [{ topicId, topic, partition, fromOffset, toOffset: endOffset }]
+      : [];
+  });
+  const isCurrent = head === undefined ? state.generation === 0 : isWrittenBy(head, state);
+  const { database, instance } = head?.server ?? state.server;
+  const isSameServer = database === state.server.database && instance === state.server.instance;
+  return {
+    state,
+    head,
+    isOwner: isCurrent && isSameServer && state.blocked === null,
+    isLossless: isCurrent && head?.idle === true && state.blocked !== 'lost' && lost.length === 0,
+    lost,
+    known,
+  };
+}
+
+/**
+ * Writes a generation above the head, which fences every other database. The caller has blocked the database,
+ * and passes the result to `finishTakeover`. After a crash in between, the takeover is simply repeated.
+ *
+ * @throws DatabaseError, ObjectStoreError (rejects)
+ */
+export async function claimBucket(
+  tables: OwnershipTables,
+  generations: Generations,
+  random: Random,
+): Promise<Generation> {
+  const state = await tables.read();
+  let head = await generations.head();
+  for (let attempt = 0; attempt < CLAIM_ATTEMPTS; attempt++) {
+    const claim: Generation = {
+      generation: Math.max(head?.generation ?? 0, state.generation) + 1,
+      token: newToken(random),
+      server: state.server,
+      intervalMs: head?.intervalMs ?? 0,
+      idle: true,
+      endsDue: 0,
+    };
+    await generations.create(claim);
+    head = await generations.head();
+    if (head?.token === claim.token) return claim;
+  }
+  throw new ObjectStoreError(
+    'UNAVAILABLE',
+    `Another cluster won ${CLAIM_ATTEMPTS} generations of ${generations.bucketName} in a row. Stop its brokers and retry.`,
+  );
+}

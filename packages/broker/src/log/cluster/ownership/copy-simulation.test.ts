@@ -1,0 +1,40 @@
+// More seeds: `SEEDS=500`, from `FIRST_SEED=1` on.
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { simulateCopies, type EventKind } from './copy-simulation.ts';
+import type { SimulatedGuards } from './simulated-brokers.ts';
+
+const FIRST_SEED = Number(process.env['FIRST_SEED'] ?? 1);
+const SEEDS = Number(process.env['SEEDS'] ?? 3);
+
+const MUTATIONS: readonly (readonly [keyof SimulatedGuards, EventKind, RegExp])[] = [
+  ['generations', 'copy', /the owner references a deleted object/],
+  ['probation', 'copy', /the owner references a deleted object/],
+  ['databaseIdentity', 'copy', /a copy \(dump\) took the bucket/],
+  ['deletionProof', 'restore', /references a deleted object/],
+  ['grace', 'restore', /the owner references a deleted object/],
+  ['acknowledged', 'failover', /lost silently/],
+  ['witnesses', 'failover', /lost silently/],
+];
+
+describe('a simulated cluster whose database is copied, restored and failed over', () => {
+  it('never deletes a needed object, and never loses a batch silently', async (t) => {
+    const totals = new Map<string, number>();
+    for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+      const { problems, counts } = await simulateCopies({ seed });
+      assert.deepEqual(problems, [], `seed ${seed}`);
+      for (const [what, count] of Object.entries(counts)) totals.set(what, count + (totals.get(what) ?? 0));
+    }
+    t.diagnostic(JSON.stringify(Object.fromEntries(totals)));
+  });
+
+  for (const [guard, event, expected] of MUTATIONS) {
+    it(`finds the loss without the guard "${guard}"`, async () => {
+      for (let seed = 1; seed <= 100; seed++) {
+        const { problems } = await simulateCopies({ seed, disabled: { [guard]: true }, events: [event] });
+        if (problems.some((problem) => expected.test(problem))) return;
+      }
+      assert.fail('the checker found nothing in 100 seeds');
+    });
+  }
+});

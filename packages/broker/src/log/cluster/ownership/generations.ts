@@ -1,0 +1,122 @@
+// The bucket's side of ownership: a sequence of generation objects.
+//
+//   owner/<store id>/<generation, 16 digits>      gzip-compressed JSON of a Generation
+//
+// Each object is created with If-None-Match, so one writer wins each generation. The checksum of gzip and the
+// ids inside the object expose a corrupt or swapped response.
+//
+// Invariants:
+//   - Only the head (the highest generation) decides ownership. A successful create() proves nothing, because
+//     a stale writer can recreate a generation that was pruned.
+//   - The head is never deleted.
+import { gunzipSync, gzipSync } from 'node:zlib';
+import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
+import type { LogEnd, OwnershipState, ServerIdentity } from './ownership-tables.ts';
+
+/** Generations that pruning keeps. It must exceed the longest gap between two that list the log ends. */
+const KEPT_GENERATIONS = 64;
+/** Pruning waits for this many surplus generations, which then cost one request. */
+const PRUNE_BATCH = 32;
+const DIGITS = 16;
+/** The object store returns at most this many keys per request. */
+const PAGE_KEYS = 1000;
+
+export interface Generation {
+  readonly generation: number;
+  /** Random. The database that stores the same token owns the bucket prefix. */
+  readonly token: string;
+  /** The server that stored the token. */
+  readonly server: ServerIdentity;
+  /** How often the owner advances the generation while a broker runs, in ms. */
+  readonly intervalMs: number;
+  /** True if no broker had a session. A broker writes a later generation before it serves clients. */
+  readonly idle: boolean;
+  /** Lower bounds of the log end offsets. A cluster with many partitions omits them from most generations. */
+  readonly ends?: readonly LogEnd[] | undefined;
+  /** The next generation that should list the log ends. */
+  readonly endsDue: number;
+}
+
+/** Whether the database wrote `head`. It may have crashed before it recorded that it won. */
+export function isWrittenBy(head: Generation, state: OwnershipState): boolean {
+  if (head.generation === state.generation) return head.token === state.token;
+  return head.generation === state.generation + 1 && head.token === state.nextToken;
+}
+
+/** All methods reject with an ObjectStoreError. */
+export class Generations {
+  readonly #objects: ObjectStore;
+  readonly #storeId: string;
+  readonly #prefix: string;
+  /** The keys found by the last listing, in ascending order. */
+  #listed: readonly string[] = [];
+
+  constructor(objects: ObjectStore, storeId: string) {
+    this.#objects = objects;
+    this.#storeId = storeId;
+    this.#prefix = `owner/${storeId}/`;
+  }
+
+  get bucketName(): string {
+    return this.#objects.name;
+  }
+
+  /** Returns undefined if no generation has been written. */
+  async head(): Promise<Generation | undefined> {
+    const key = (await this.#list()).at(-1);
+    return key === undefined ? undefined : this.#read(key);
+  }
+
+  /** Writes the generation unless it exists. Call head() to learn who owns the prefix. */
+  async create(generation: Generation): Promise<void> {
+    const key = this.#prefix + String(generation.generation).padStart(DIGITS, '0');
+    const body = gzipSync(JSON.stringify({ storeId: this.#storeId, ...generation }), { level: 1 });
+    try {
+      await this.#objects.put(key, [body], { onlyNew: true });
+    } catch (error) {
+      if (!(error instanceof ObjectStoreError && error.code === 'EXISTS')) throw error;
+    }
+  }
+
+  /** The log ends of the newest generation that lists them. */
+  async lastEnds(): Promise<readonly LogEnd[]> {
+    for (const key of (await this.#list()).toReversed()) {
+      const { ends } = await this.#read(key);
+      if (ends !== undefined) return ends;
+    }
+    return [];
+  }
+
+  /** Deletes the oldest generations of the last listing. */
+  async prune(): Promise<void> {
+    if (this.#listed.length < KEPT_GENERATIONS + PRUNE_BATCH) return;
+    await this.#objects.remove(this.#listed.slice(0, -KEPT_GENERATIONS));
+  }
+
+  async #list(): Promise<readonly string[]> {
+    const keys: string[] = [];
+    for (let isFull = true; isFull;) {
+      const page = await this.#objects.list(this.#prefix, keys.at(-1));
+      keys.push(...page.map(({ key }) => key));
+      isFull = page.length >= PAGE_KEYS;
+    }
+    this.#listed = keys.filter((key) => /^\d{16}$/.test(key.slice(this.#prefix.length)));
+    return this.#listed;
+  }
+
+  async #read(key: string): Promise<Generation> {
+    const bytes = await this.#objects.get(key);
+    let cause: unknown;
+    try {
+      const found = JSON.parse(gunzipSync(bytes).toString()) as Generation & { storeId: string };
+      const expected = Number(key.slice(this.#prefix.length));
+      if (found.storeId === this.#storeId && found.generation === expected) return found;
+    } catch (error) {
+      cause = error;
+    }
+    // A bad response says nothing about ownership, so it must not fence the cluster.
+    throw new ObjectStoreError('UNAVAILABLE', `${this.#objects.name} returned corrupt content for ${key}.`, {
+      cause,
+    });
+  }
+}

@@ -1,0 +1,54 @@
+// The errors of a broker whose database does not own the bucket prefix, and what they tell the operator.
+import type { BlockReason } from './ownership-tables.ts';
+
+/**
+ * - a BlockReason     the database is blocked until a takeover
+ * - `bucket-behind`   the bucket lacks a generation that the database has won
+ * - `superseded`      the database went through a takeover while this broker ran
+ * - `owner`           read-only mode was requested on the database that owns the prefix
+ * - `empty`           read-only mode was requested on a database without a cluster
+ */
+export type OwnershipErrorCode = BlockReason | 'bucket-behind' | 'superseded' | 'owner' | 'empty';
+
+export class OwnershipError extends Error {
+  override readonly name = 'OwnershipError';
+  readonly code: OwnershipErrorCode;
+
+  constructor(code: OwnershipErrorCode, database: string, bucket: string) {
+    super(`PostgreSQL ${database} cannot be used with ${bucket}. ${explainOwnership(code)}`);
+    this.code = code;
+  }
+}
+
+const CAUSES: Readonly<Record<OwnershipErrorCode, string>> = {
+  behind:
+    'The bucket has advanced without this database. The database is a copy, a restored backup or a stale ' +
+    'standby, or another database has taken the bucket over. Acknowledged records may be missing from it.',
+  copy: 'The database is a copy of the one that owns the bucket.',
+  lost:
+    'The database has lost commits that it had acknowledged. A stale standby was promoted, or a backup was ' +
+    'restored.',
+  unproven:
+    'An asynchronous standby was promoted, and not all brokers survived to confirm that it has every ' +
+    'acknowledged record.',
+  'read-only': 'The database is a copy that was used in read-only mode.',
+  takeover: 'A takeover began and did not finish.',
+  'bucket-behind':
+    'The bucket lacks the newest objects under owner/. They were deleted, or the bucket is a restored or ' +
+    'incomplete copy. Run "moldau cluster verify" to look for missing records.',
+  superseded: 'The database went through a takeover while this broker was running. Restart the broker.',
+  owner:
+    'The database owns the bucket, and --read-only is for copies. Start without --read-only, or check that ' +
+    '--cluster names the copy.',
+  empty: 'The database has no cluster, and --read-only is for copies. Restore a backup into it first.',
+};
+
+const CHOICES =
+  'If the up-to-date database still exists, point the brokers at it. Otherwise there are two choices. ' +
+  'For a drill, start with --read-only, which never changes the bucket. To make this database the owner, ' +
+  'run "moldau cluster takeover", which shows what is lost and fences the old cluster.';
+
+/** The cause and the remedy, in full sentences. */
+export function explainOwnership(code: OwnershipErrorCode): string {
+  return ['superseded', 'owner', 'empty'].includes(code) ? CAUSES[code] : `${CAUSES[code]} ${CHOICES}`;
+}

@@ -1,0 +1,116 @@
+// The database's side of bucket ownership, as an interface: PostgreSQL in production
+// (postgres-ownership.ts), memory in simulations (simulated-ownership.ts).
+//
+// Invariants: every method is atomic; a method that writes resolves only when the write is durable.
+
+/** Tells a database from its copies. */
+export interface ServerIdentity {
+  /** Differs in a logical copy (pg_dump, logical replication). A physical copy has the same value. */
+  readonly database: string;
+  /** Differs in every copy, in a promoted standby, and after a restart of the server. */
+  readonly instance: string;
+  /** PostgreSQL's timeline. It changes when a standby is promoted, and with point-in-time recovery. */
+  readonly timeline: number;
+  /** Whether commits wait for a standby. */
+  readonly synchronous: boolean;
+}
+
+/**
+ * Why brokers must not start on a database.
+ *
+ * - `behind`     the bucket has a generation that the database did not write
+ * - `copy`       the database is a logical copy of the owner
+ * - `lost`       a broker found that the database lacks something that it had acknowledged
+ * - `unproven`   an asynchronous standby was promoted, and a broker that could tell what it lacks is dead
+ * - `read-only`  the database was used for a drill
+ * - `takeover`   a takeover began and did not finish
+ */
+export type BlockReason = 'behind' | 'copy' | 'lost' | 'unproven' | 'read-only' | 'takeover';
+
+export interface OwnershipState {
+  readonly generation: number;
+  readonly token: string;
+  /** The token for `generation + 1`, if an advance has begun. */
+  readonly nextToken: string | null;
+  /** The generation written by the last takeover, or 0. */
+  readonly takeover: number;
+  readonly blocked: BlockReason | null;
+  /** The server that responded. */
+  readonly server: ServerIdentity;
+}
+
+/** The log end offset of one partition at some moment. */
+export interface LogEnd {
+  readonly topicId: string;
+  readonly partition: number;
+  /** The topic's name, if it is known. */
+  readonly topic?: string | undefined;
+  readonly leaderEpoch: number;
+  readonly endOffset: number;
+}
+
+export interface PreparedAdvance {
+  /** The caller's token, or that of an advance that began earlier. */
+  readonly token: string;
+  /** The candidates that this database has marked for deletion. */
+  readonly deletable: readonly string[];
+  /** True if no broker has a session. */
+  readonly idle: boolean;
+}
+
+/** All methods reject with a DatabaseError. */
+export interface OwnershipTables {
+  read(): Promise<OwnershipState>;
+  /**
+   * Stores `token` as the next token, unless there is one already. Returns undefined, and does nothing, if
+   * the database is blocked or if its generation or server instance is no longer that of `seen`.
+   *
+   * @param candidates ids of objects that the caller wants to delete
+   */
+  prepare(
+    seen: OwnershipState,
+    token: string,
+    candidates: readonly string[],
+  ): Promise<PreparedAdvance | undefined>;
+  /** Moves from `generation - 1` to `generation`, if the next token is `token`. */
+  confirmGeneration(generation: number, token: string): Promise<void>;
+  /**
+   * Blocks the database and records `acknowledged`. An earlier reason is kept. Does nothing if the server
+   * instance or the last takeover is no longer that of `seen`.
+   */
+  block(seen: OwnershipState, reason: BlockReason, acknowledged: readonly LogEnd[]): Promise<void>;
+  /** The highest offsets that `block` has recorded since the last takeover. */
+  acknowledgedEnds(): Promise<readonly LogEnd[]>;
+  /**
+   * The end offsets of all partitions that are not deleted.
+   *
+   * @param exact false leaves out the journal, which is cheaper and a few seconds out of date
+   */
+  logEnds(exact: boolean): Promise<readonly LogEnd[]>;
+  /** Records that the server instance of `seen` has everything that the session's broker acknowledged. */
+  vouch(seen: OwnershipState, session: string): Promise<void>;
+  /** By session id: whether the session has vouched for this server instance. */
+  sessions(): Promise<ReadonlyMap<string, boolean>>;
+  /** Adopts the generation, unblocks the database, and restarts the grace period of marked objects. */
+  finishTakeover(generation: number, token: string): Promise<void>;
+}
+
+export const partitionKey = ({ topicId, partition }: Pick<LogEnd, 'topicId' | 'partition'>): string =>
+  `${partition} ${topicId}`;
+
+/** Merges lists by partition, keeping the highest end offset and the highest leader epoch. */
+export function highestEnds(...lists: readonly (readonly LogEnd[])[]): Map<string, LogEnd> {
+  const highest = new Map<string, LogEnd>();
+  for (const end of lists.flat()) {
+    const key = partitionKey(end);
+    const other = highest.get(key) ?? end;
+    highest.set(key, {
+      topicId: end.topicId,
+      partition: end.partition,
+      topic: end.topic ?? other.topic,
+      leaderEpoch: Math.max(end.leaderEpoch, other.leaderEpoch),
+      endOffset: Math.max(end.endOffset, other.endOffset),
+    });
+  }
+  return highest;
+}

@@ -1,0 +1,56 @@
+// Removes the brokers that a copy of the database inherited from its original. They are still running, at the
+// addresses in the metadata, so clients and brokers of the copy would otherwise be sent to the original.
+import type { Clock } from '@moldau/runtime';
+import type { Queries, Statement } from '../../database/database.ts';
+import { brokersForRun } from '../brokers-for-run.ts';
+import type { PostgresMetadataStore } from './postgres-metadata-store.ts';
+import { endSession, type OtherSession } from './sessions.ts';
+
+const POLL_MS = 250;
+/** A copy's clock may be behind the original's, which makes leases look longer than they are. */
+const MAX_WAIT_MS = 60_000;
+
+type SessionRow = Omit<OtherSession, 'folder'>;
+
+const SESSIONS: Statement = {
+  name: '',
+  text: `
+    select id, host, broker_ids as "brokerIds", renewals, lease_end < clock_timestamp() as ended from sessions`,
+};
+
+export interface ClassifiedSessions {
+  /** Their brokers use this database. */
+  readonly live: readonly SessionRow[];
+  readonly inherited: readonly SessionRow[];
+}
+
+/** Waits until each session has either renewed its lease or let it expire. @throws DatabaseError (rejects) */
+export async function classifySessions(database: Queries, clock: Clock): Promise<ClassifiedSessions> {
+  const deadline = clock.monotonic() + MAX_WAIT_MS;
+  let sessions = await database.query<SessionRow>(SESSIONS);
+  const before = new Map(sessions.map(({ id, renewals }) => [id, renewals]));
+  const isLive = ({ id, renewals }: SessionRow): boolean => renewals > (before.get(id) ?? -1);
+  while (sessions.some((session) => !session.ended && !isLive(session)) && clock.monotonic() < deadline) {
+    await new Promise<void>((resolve) => clock.setTimer(POLL_MS, resolve));
+    sessions = await database.query<SessionRow>(SESSIONS);
+  }
+  return { live: sessions.filter(isLive), inherited: sessions.filter((session) => !isLive(session)) };
+}
+
+/** Ends the sessions and removes their brokers from the metadata. @throws MetadataError (rejects) */
+export async function endSessions(
+  metadata: PostgresMetadataStore,
+  sessions: readonly SessionRow[],
+): Promise<void> {
+  if (sessions.length === 0) return;
+  const ids = new Set(sessions.flatMap(({ brokerIds }) => brokerIds));
+  await metadata.propose(
+    (image) => {
+      const remaining = [...image.brokers.values()].filter(({ id }) => !ids.has(id));
+      return { changes: brokersForRun(image, remaining, { rebalance: false }), answer: undefined };
+    },
+    async (queries) => {
+      for (const { id } of sessions) await endSession(queries, id, false);
+    },
+  );
+}

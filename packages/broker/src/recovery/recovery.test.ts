@@ -1,0 +1,160 @@
+import assert from 'node:assert/strict';
+import { after, before, describe, it } from 'node:test';
+import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
+import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
+import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
+import { migrate } from '../database/migrate.ts';
+import { openPostgres } from '../database/postgres-database.ts';
+import { newObjectId, objectKey } from '../log/cluster/object-ids.ts';
+import { Generations } from '../log/cluster/ownership/generations.ts';
+import { PostgresOwnership } from '../log/cluster/ownership/postgres-ownership.ts';
+import { batchWithId } from '../log/cluster/simulation.ts';
+import { checkStoreIdentity } from '../log/cluster/store-identity.ts';
+import { TOPIC_ID } from '../log/log-fixture.ts';
+import { openPostgresMetadataStore } from '../metadata/postgres/postgres-metadata-store.ts';
+import { silentLogger } from '../telemetry/logger.ts';
+import { testDatabase } from '../testing/test-database.ts';
+import type { RecoveryContext } from './open-recovery.ts';
+import { takeOver } from './takeover.ts';
+import { verifyCluster } from './verify.ts';
+
+const server = await testDatabase('recovery');
+after(() => server.drop());
+
+/** Row `n` has offsets 10n to 10n + 9, in an object of its own. The ids are of the kind with plain CRCs. */
+const ROWS = 8;
+const objectOf = (row: number): string => `00000000-0000-4000-8000-00000000000${row}`;
+
+describe('recovery commands', { skip: server.missing }, () => {
+  const bucket = new SimulatedObjectStore();
+  let context: RecoveryContext;
+  const sql = <Row extends object>(text: string, ...values: (string | number)[]): Promise<readonly Row[]> =>
+    context.database.query<Row>({ name: '', text }, values);
+
+  before(async () => {
+    const runtime = { clock: new NodeClock({ holdsProcess: true }), random: new NodeRandom() };
+    const database = await openPostgres({ url: server.url, ...runtime });
+    await migrate(database);
+    const storeId = await checkStoreIdentity(database, bucket);
+    const options = { database, ...runtime, logger: silentLogger(), onFatal: assert.fail };
+    context = { ...options, objects: bucket, storeId, metadata: await openPostgresMetadataStore(options) };
+    const partitions = [{ leader: 0, leaderEpoch: 3, replicas: [0], isr: [0] }];
+    await context.metadata.propose(() => ({
+      changes: [
+        { kind: 'topic-created', name: 'orders', id: TOPIC_ID, internal: false, partitions, configs: {} },
+      ],
+      answer: undefined,
+    }));
+    await sql('update partitions set next_offset = $1', ROWS * 10);
+    for (let row = 0; row < ROWS; row++) {
+      const { bytes } = batchWithId(row, row * 10, 10, 100, 0, 0);
+      await bucket.put(objectKey(objectOf(row)), [bytes]);
+      await sql(`insert into objects (id, state) values ($1, 'used')`, objectOf(row));
+      await sql(
+        `insert into batches (partition_id, base_offset, next_offset, max_timestamp, length, object_id, position)
+         select id, $1::int, $1::int + 10, 0, $2, $3, 0 from partitions`,
+        row * 10,
+        bytes.length,
+        objectOf(row),
+      );
+    }
+  });
+  after(async () => {
+    await context.metadata.close();
+    await context.database.close();
+  });
+
+  async function unreadable(checksums: boolean): Promise<string[]> {
+    const report = await verifyCluster(context, { checksums });
+    return report.unreadable.map(
+      (range) =>
+        `${range.topic}-${range.partition} ${range.firstOffset}..${range.lastOffset} ${range.problem}`,
+    );
+  }
+
+  async function replaceObject(row: number, change: (bytes: Buffer) => Buffer): Promise<void> {
+    const key = objectKey(objectOf(row));
+    const bytes = change(Buffer.from(await bucket.get(key)));
+    await bucket.remove([key]);
+    await bucket.put(key, [bytes], { onlyNew: true });
+  }
+
+  it('verify reports missing, truncated and corrupt objects and missing rows by offset', async () => {
+    assert.deepEqual(await unreadable(true), []);
+    await sql('update partitions set start_offset = 5');
+    await bucket.remove([0, 1].map((row) => objectKey(objectOf(row))));
+    await replaceObject(3, (bytes) => bytes.subarray(0, -1));
+    await replaceObject(4, (bytes) => bytes.fill(0xff, 100, 101));
+    await sql('delete from batches where base_offset in (50, 70)');
+    const [missing, truncated, corrupt, ...noRow] = [
+      'orders-0 5..19 missing',
+      'orders-0 30..39 truncated',
+      'orders-0 40..49 corrupt',
+      'orders-0 50..59 no-row',
+      'orders-0 70..79 no-row',
+    ];
+    assert.deepEqual(await unreadable(false), [missing, truncated, ...noRow]);
+    assert.deepEqual(await unreadable(true), [missing, truncated, corrupt, ...noRow]);
+  });
+
+  it('takeover changes nothing until the loss is accepted, and then moves past the old cluster', async () => {
+    const tables = new PostgresOwnership(context.database);
+    assert.equal((await takeOver(context, true)).outcome, 'already-owner');
+    const ends = [{ topicId: TOPIC_ID, partition: 0, leaderEpoch: 5000, endOffset: 600 }];
+    const { server: identity } = await tables.read();
+    const head = {
+      generation: 7,
+      token: 'old',
+      server: identity,
+      intervalMs: 0,
+      idle: false,
+      endsDue: 0,
+      ends,
+    };
+    await new Generations(bucket, context.storeId).create(head);
+    const orphan = newObjectId(context.random);
+    await bucket.put(objectKey(orphan), [Buffer.from('written after the backup')]);
+    await sql(
+      `update objects set state = 'doomed', since = now() - interval '1 year' where id = $1`,
+      objectOf(5),
+    );
+
+    const shown = await takeOver(context, false);
+    assert.equal(shown.outcome, 'needs-acceptance');
+    assert.deepEqual(shown.lost, [
+      { topicId: TOPIC_ID, topic: 'orders', partition: 0, fromOffset: 80, toOffset: 600 },
+    ]);
+    assert.deepEqual([(await tables.read()).generation, (await tables.read()).blocked], [0, null]);
+
+    bucket.faults.fail({ operation: 'list', path: 'log/' });
+    await assert.rejects(takeOver(context, true), { code: 'UNAVAILABLE' });
+    assert.equal((await tables.read()).blocked, 'takeover');
+    assert.equal((await takeOver(context, true)).outcome, 'done');
+    const { generation, takeover, blocked } = await tables.read();
+    assert.deepEqual([generation, takeover, blocked], [9, 9, null]);
+    assert((await tables.logEnds(true))[0]!.leaderEpoch > 5000);
+    assert(context.metadata.image.nextProducerId > 9 * 2 ** 20);
+    const marked = await sql<{ id: string }>(
+      `select id from objects where state = 'doomed' and since > now() - interval '1 hour'`,
+    );
+    assert.deepEqual(marked.map(({ id }) => id).toSorted(), [objectOf(5), orphan].toSorted());
+  });
+
+  it('prepare keeps an earlier token, and acts only on the state that the caller has seen', async () => {
+    const tables = new PostgresOwnership(context.database);
+    const seen = await tables.read();
+    const otherServer = { ...seen, server: { ...seen.server, instance: 'other' } };
+    assert.equal(await tables.prepare(otherServer, 'a', []), undefined);
+    await tables.block(otherServer, 'lost', []);
+    await tables.block({ ...seen, takeover: -1 }, 'lost', []);
+    const prepared = await tables.prepare(seen, 'b', [objectOf(5), objectOf(6)]);
+    assert.deepEqual({ ...prepared }, { token: 'b', idle: true, deletable: [objectOf(5)] });
+    assert.equal((await tables.prepare(seen, 'c', []))?.token, 'b');
+    await tables.confirmGeneration(seen.generation + 1, 'c');
+    assert.equal((await tables.read()).generation, seen.generation);
+    await tables.confirmGeneration(seen.generation + 1, 'b');
+    assert.equal(await tables.prepare(seen, 'd', []), undefined);
+    await tables.block(seen, 'lost', []);
+    assert.equal(await tables.prepare(await tables.read(), 'e', []), undefined);
+  });
+});

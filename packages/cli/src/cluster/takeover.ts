@@ -1,0 +1,87 @@
+// `moldau cluster takeover`: shows what a restored or stale database lacks, and makes it the bucket's owner.
+import type { Command } from 'commander';
+import type { TakeoverReport } from '@moldau/broker/recovery/takeover.ts';
+import { localCommand, runs } from '../command/client-command.ts';
+import { CommandFailure, usageFailure } from '../command/command-failure.ts';
+import { EXIT } from '../command/exit-code.ts';
+import { countText } from '../output/number-text.ts';
+import type { View } from '../output/output.ts';
+import { addBucketOptions, withClusterAndBucket, type BucketOptions } from './bucket-options.ts';
+
+interface TakeoverOptions extends BucketOptions {
+  readonly acceptDataLoss?: boolean;
+}
+
+export function addClusterTakeover(parent: Command): void {
+  addBucketOptions(localCommand(parent, 'takeover'))
+    .description(
+      'Make a restored, copied or stale database the owner of the bucket. Brokers that use any other ' +
+        'database with this bucket stop. If records are or may be lost, the command lists them and changes ' +
+        'nothing without --accept-data-loss.',
+    )
+    .option('--accept-data-loss', 'continue although acknowledged records are or may be lost')
+    .action(
+      runs<TakeoverOptions>(async ({ output }, options) => {
+        const { takeOver } = await import('@moldau/broker/recovery/takeover.ts');
+        const accepts = options.acceptDataLoss === true;
+        const report = await withClusterAndBucket(options, (context) => takeOver(context, accepts));
+        await output.show(toView(report));
+        if (report.outcome === 'in-use')
+          throw new CommandFailure(
+            EXIT.failed,
+            `Brokers are running on this database, on ${report.runningHosts.join(', ')}. Nothing was changed.`,
+            'Stop them, then run the command again.',
+          );
+        if (report.outcome === 'needs-acceptance')
+          throw usageFailure(
+            'Acknowledged records are or may be lost. Nothing was changed.',
+            'Use the up-to-date database if it still exists. Otherwise add --accept-data-loss.',
+          );
+      }),
+    );
+}
+
+function toView(report: TakeoverReport): View {
+  if (report.outcome === 'already-owner')
+    return { data: report, tables: ['This database already owns the bucket. Nothing was changed.'] };
+  const right = { align: 'right' } as const;
+  const lost = {
+    title: 'Acknowledged offsets that this database lacks',
+    empty: 'None are known.',
+    columns: [
+      'topic',
+      ...['partition', 'first', 'last', 'count'].map((head) => ({ head, ...right })),
+      'note',
+    ],
+    rows: report.lost.map(({ topic, topicId, partition, fromOffset, toOffset }) => [
+      topic ?? topicId,
+      partition,
+      fromOffset ?? 0,
+      toOffset - 1,
+      toOffset - (fromOffset ?? 0),
+      fromOffset === undefined ? 'not in this database' : '',
+    ]),
+  };
+  const generations = {
+    fields: [
+      ['generation of the database', countText(report.databaseGeneration)],
+      ['generation of the bucket', countText(report.bucketGeneration)],
+    ] as const,
+  };
+  const scope = report.lossless
+    ? 'The old cluster was shut down, and this database has everything that it acknowledged.'
+    : 'The list is a lower bound: the last seconds of the old cluster may be missing from it. Changes to ' +
+      'topics, configs, users and ACLs made after this database was copied are lost too.';
+  const done =
+    'This database now owns the bucket, and leader epochs were raised. Start the brokers. ' +
+    `Objects that only the old cluster knew are deleted after the grace period: ${countText(report.orphanedObjects)}.`;
+  return {
+    data: report,
+    tables: [
+      generations,
+      ...(report.lossless ? [] : [lost]),
+      scope,
+      ...(report.outcome === 'done' ? [done] : []),
+    ],
+  };
+}

@@ -1,0 +1,69 @@
+// `moldau cluster verify`: checks every object that the database references, and lists unreadable offsets.
+import type { Command } from 'commander';
+import type { VerifyReport } from '@moldau/broker/recovery/verify.ts';
+import { localCommand, runs } from '../command/client-command.ts';
+import { CommandFailure } from '../command/command-failure.ts';
+import { EXIT } from '../command/exit-code.ts';
+import { bytesText, countText } from '../output/number-text.ts';
+import type { View } from '../output/output.ts';
+import { addBucketOptions, withClusterAndBucket, type BucketOptions } from './bucket-options.ts';
+
+interface VerifyOptions extends BucketOptions {
+  readonly checksums?: boolean;
+}
+
+export function addClusterVerify(parent: Command): void {
+  addBucketOptions(localCommand(parent, 'verify'))
+    .description(
+      'Check that the bucket has every object that the database references, and list unreadable offsets by ' +
+        'partition. It changes nothing, and works on a running cluster and on a restored backup.',
+    )
+    .option('--checksums', 'also download all records and check their checksums')
+    .action(
+      runs<VerifyOptions>(async ({ output }, options) => {
+        const { verifyCluster } = await import('@moldau/broker/recovery/verify.ts');
+        const checksums = options.checksums === true;
+        const report = await withClusterAndBucket(options, (context) =>
+          verifyCluster(context, { checksums }),
+        );
+        await output.show(toView(report));
+        if (report.unreadable.length > 0)
+          throw new CommandFailure(
+            EXIT.failed,
+            'Some offsets cannot be read.',
+            'Check --bucket. A backup that is older than moldau.cluster.deletion.grace.ms references ' +
+              'objects that have been deleted. "moldau cluster repair" skips offsets that cannot be recovered.',
+          );
+      }),
+    );
+}
+
+function toView(report: VerifyReport): View {
+  const amount = (objects: number, bytes: number): string => `${countText(objects)}, ${bytesText(bytes)}`;
+  const numbers = ['partition', 'first', 'last'].map((head) => ({ head, align: 'right' }) as const);
+  return {
+    data: report,
+    tables: [
+      {
+        fields: [
+          ['partitions', countText(report.partitions)],
+          ['referenced objects', amount(report.referencedObjects, report.referencedBytes)],
+          ['unreferenced objects', amount(report.unreferencedObjects, report.unreferencedBytes)],
+        ],
+      },
+      {
+        title: 'Unreadable offsets',
+        empty: 'None.',
+        columns: ['topic', ...numbers, 'problem', 'objects'],
+        rows: report.unreadable.map(({ topic, partition, firstOffset, lastOffset, problem, objects }) => [
+          topic,
+          partition,
+          firstOffset,
+          lastOffset,
+          problem,
+          objects.length > 1 ? `${objects[0]} and ${objects.length - 1} more` : (objects[0] ?? ''),
+        ]),
+      },
+    ],
+  };
+}
