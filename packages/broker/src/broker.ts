@@ -288,9 +288,11 @@ function doorsOf(
     logger,
     tokenKey: settings.tokens.secretKey,
   };
+  // As in Kafka, dynamic SASL configs take effect when a listener starts.
+  const dynamic = new Map(current().listeners.map(({ name, sasl }) => [name, sasl]));
   return settings.listeners.map(({ name, sasl }) => ({
     name,
-    login: loginRulesOf(sasl, surroundings),
+    login: loginRulesOf(sasl && (dynamic.get(name) ?? sasl), surroundings),
     tls: tls.get(name),
   }));
 }

@@ -11,6 +11,7 @@ import { readOnlyStore } from './log/cluster/ownership/read-only-store.ts';
 import { openSharedLogStore } from './log/cluster/shared-log-store.ts';
 import { hasStore } from './log/cluster/store-identity.ts';
 import { serveHealthRequests } from './metadata/postgres/health-requests.ts';
+import { openConfigCipher } from './metadata/postgres/config-cipher.ts';
 import { openCluster } from './metadata/postgres/open-cluster.ts';
 import { startServerMonitor, warnOfConnectionLimit } from './metadata/postgres/server-monitor.ts';
 import type { OpenStorage, Storage, StorageOptions } from './storage.ts';
@@ -67,8 +68,12 @@ async function open(place: ClusterPlace, options: StorageOptions): Promise<Stora
       if (isDataLoss(error)) await ownership.reportLoss();
     };
     const onFatal = (reason: Error): void => void recordLoss(reason).then(() => options.onFatal(reason));
+    const cipher = await waitForService(options, () =>
+      openConfigCipher({ database, objects, random, readOnly }),
+    );
     const cluster = await openCluster({
       database,
+      cipher,
       disk,
       folder: folder.metadata,
       clock,

@@ -30,7 +30,10 @@ export async function openListenersTls(
         current().listeners.find((listener) => listener.name === name)?.tls ?? tls;
       const certificates = await ListenerCertificates.open(name, settings, surroundings);
       opened.push(certificates);
-      const listener: ListenerTls = { context: () => certificates.context, clientAuth: tls.clientAuth };
+      const listener: ListenerTls = {
+        context: () => certificates.context,
+        clientAuth: settings().clientAuth,
+      };
       doors.set(name, { listener, userOf: userOfCertificate(tls.principalMappingRules) });
     }
   } catch (error) {

@@ -11,6 +11,7 @@ import { CoordinatorPlacement } from './coordinator-placement.ts';
 import { logLeaderChanges } from './metadata/leader-change-log.ts';
 import type { MetadataStore } from './metadata/metadata-store.ts';
 import { ReplicaHealer } from './metadata/replica-healer.ts';
+import { watchDynamicConfigs } from './dynamic-config-check.ts';
 import { embeddedStorage } from './embedded-storage.ts';
 import type { openListenersTls } from './listener-tls.ts';
 import type { OpenStorage, Storage } from './storage.ts';
@@ -95,6 +96,7 @@ export async function startBrokers(given: StartOptions): Promise<RunningBrokers>
     const { metadata, logs } = storage;
     const runtime = { ...given.runtime, clock: storage.clock };
     const options = { ...given, runtime };
+    undo.push(watchDynamicConfigs(storage, settings, logger));
     const turns = new Turns(runtime.clock);
     const atOnceBytes = runtime.threads === false ? Infinity : undefined;
     const decompression = new Decompression(atOnceBytes);

@@ -172,6 +172,7 @@ function readSettings(
   const { settings, problems, warnings } = brokerSettingsFrom(
     `${weaker.join('\n').replaceAll('\\', '\\\\')}\n${file}`,
     [...(options.set ?? []), ...settingsOfPlace(options)],
+    process.env,
   );
   for (const warning of warnings) logger.warn(warning);
   for (const problem of problems) process.stderr.write(`moldau: ${problem}\n`);

@@ -30,6 +30,8 @@ export interface DiskFile {
 export interface OpenOptions {
   /** `read`: must exist. `write`: read and write, must exist. `create`: read and write, made if missing. */
   readonly mode: 'read' | 'write' | 'create';
+  /** The file contains credentials. It gets mode 0600, also if it already exists. */
+  readonly ownerOnly?: boolean;
 }
 
 export interface DiskEntry {

@@ -228,7 +228,7 @@ export class TestBroker {
 
 function settingsOf(own: NonNullable<StartBrokerOptions['settings']>): BrokerSettings {
   const all = Object.entries({ ...TEST_SETTINGS, ...own }).map(([name, value]) => `${name}=${value}`);
-  const { settings, problems } = brokerSettingsFrom('', all);
+  const { settings, problems } = brokerSettingsFrom('', all, process.env);
   if (problems.length > 0) throw new TypeError(problems.join('; '));
   return settings;
 }

@@ -9,6 +9,7 @@ import { OWNERSHIP_CASES } from './ownership-cases.ts';
 import { POSTGRES_CASES } from './postgres-cases.ts';
 import { READ_CASES } from './read-cases.ts';
 import { REPLICA_CASES } from './replica-cases.ts';
+import { SECURITY_CASES } from './security-cases.ts';
 import { UPGRADE_CASES } from './upgrade-cases.ts';
 
 const CASES: readonly OperationsCase[] = [
@@ -16,6 +17,7 @@ const CASES: readonly OperationsCase[] = [
   ...POSTGRES_CASES,
   ...CLOCK_CASES,
   ...REPLICA_CASES,
+  ...SECURITY_CASES,
   ...UPGRADE_CASES,
   ...OWNERSHIP_CASES,
 ];

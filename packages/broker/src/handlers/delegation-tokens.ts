@@ -151,15 +151,15 @@ export const expireDelegationToken = defineApi<ExpireDelegationTokenRequest, Exp
   request: expireDelegationTokenRequest,
   response: expireDelegationTokenResponse,
   async handle(services, context, { hmac, expiryTimePeriodMs }) {
-    // The same permission deletes users, which removes their tokens.
-    const isAdministrator = services.access.may(
-      context,
-      AclOperation.ALTER,
-      ResourceType.CLUSTER,
-      CLUSTER_NAME,
-    );
     const expiry = await moved(services, context, hmac, (image, id, nowMs) =>
-      expireToken(image, id, context.principal, expiryTimePeriodMs, nowMs, isAdministrator),
+      expireToken(
+        image,
+        id,
+        context.principal,
+        expiryTimePeriodMs,
+        nowMs,
+        isAdministrator(services, context),
+      ),
     );
     return newExpireDelegationTokenResponse(expiry);
   },
@@ -212,8 +212,17 @@ export const describeDelegationToken = defineApi<
   },
 });
 
-function maySee({ access }: Services, context: RequestContext, { id, owner }: DelegationToken): boolean {
+/**
+ * May list and expire every token, unlike in Kafka. The same permission sets passwords and ACLs, so it gains no
+ * access by this. Without an authorizer, every client has it.
+ */
+const isAdministrator = ({ access }: Services, context: RequestContext): boolean =>
+  access.may(context, AclOperation.ALTER, ResourceType.CLUSTER, CLUSTER_NAME);
+
+function maySee(services: Services, context: RequestContext, { id, owner }: DelegationToken): boolean {
+  const { access } = services;
   return (
+    isAdministrator(services, context) ||
     access.may(context, AclOperation.DESCRIBE, ResourceType.DELEGATION_TOKEN, id) ||
     access.may(context, AclOperation.DESCRIBE_TOKENS, ResourceType.USER, resourceOf(owner))
   );

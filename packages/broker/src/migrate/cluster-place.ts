@@ -8,6 +8,7 @@ import { migrate as makeTables } from '../database/migrate.ts';
 import { checkPostgresConnections, openPostgres } from '../database/postgres-database.ts';
 import { openSharedLogStore } from '../log/cluster/shared-log-store.ts';
 import { hasStore } from '../log/cluster/store-identity.ts';
+import { openConfigCipher } from '../metadata/postgres/config-cipher.ts';
 import { openPostgresMetadataStore } from '../metadata/postgres/postgres-metadata-store.ts';
 import { checkServer } from '../metadata/postgres/server-check.ts';
 import type { Logger } from '../telemetry/logger.ts';
@@ -50,7 +51,8 @@ export async function openClusterPlace(options: ClusterPlaceOptions): Promise<Pl
       intervalMs: OWNERSHIP_INTERVAL_MS,
       readOnly: false,
     });
-    const metadata = await openPostgresMetadataStore({ ...options, database });
+    const cipher = await openConfigCipher({ database, objects, random });
+    const metadata = await openPostgresMetadataStore({ ...options, database, cipher });
     undo.push(() => metadata.close());
     const { onFatal } = options;
     const logs = await openSharedLogStore({ database, objects, clock, random, logger, onFatal });

@@ -14,7 +14,7 @@ import {
   OPERATION_NAMES,
   type AlteredResource,
 } from './altered-resource.ts';
-import { brokerConfigProblem } from './broker-config-rules.ts';
+import { dynamicBrokerConfigProblem } from './broker-config-rules.ts';
 import type { BrokerSettings } from './broker-settings.ts';
 import { clientMetricsProblem } from './client-metrics-config.ts';
 import { configResourceOf } from './config-resource.ts';
@@ -224,7 +224,7 @@ function validate(
   }
   const layers = brokerLayers(image, settings, brokerId);
   if (resource === 'broker') {
-    const problem = brokerConfigProblem(next, name === '');
+    const problem = dynamicBrokerConfigProblem(image, settings, name, next);
     return problem === undefined ? undefined : refusal(ErrorCode.INVALID_REQUEST, problem);
   }
   if (resource === 'group') {

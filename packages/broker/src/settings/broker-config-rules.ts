@@ -1,9 +1,37 @@
 // Which settings of brokers may be changed while they run (KIP-226), and for whom.
-import type { ConfigOverrides } from '../image/image.ts';
+import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
 import { BROKER_SETTINGS } from './all-settings.ts';
+import { applyDynamicConfigs, type BrokerSettings } from './broker-settings.ts';
+import { isProviderConfig } from './config-placeholders.ts';
 import { parseSetting } from './setting-value.ts';
 
 const LISTENER_PREFIX = /^listener\.name\.[^.]+\.(.+)$/;
+
+/**
+ * Validates the dynamic configs that a broker resource would have after a change. Returns the first problem.
+ * @param resourceName the broker id, or '' for the cluster-wide defaults
+ */
+export function dynamicBrokerConfigProblem(
+  image: MetadataImage,
+  settings: BrokerSettings,
+  resourceName: string,
+  next: ConfigOverrides,
+): string | undefined {
+  const { configs, problems } = settings.placeholders.resolve(next);
+  const defaults = resourceName === '' ? undefined : image.brokerConfigs.get('');
+  return (
+    listed(
+      'Config providers can be set only in the static broker config',
+      [...next.keys()].filter(isProviderConfig),
+    ) ??
+    problems[0] ??
+    brokerConfigProblem(configs, resourceName === '') ??
+    applyDynamicConfigs(settings, [defaults, next]).problems.find(isSaslProblem)
+  );
+}
+
+/** SASL configs take effect at the next startup, where an invalid one would stop the broker. */
+export const isSaslProblem = (problem: string): boolean => problem.includes('sasl.');
 
 /** What is wrong with the settings that brokers would have, in Kafka's words; undefined when nothing is. */
 export function brokerConfigProblem(configs: ConfigOverrides, allBrokers: boolean): string | undefined {

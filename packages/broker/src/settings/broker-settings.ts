@@ -3,11 +3,13 @@
 //   file text, key=value ... -> given (text by name) -> checked -> BrokerSettings
 //
 // What a client may change while the broker runs (KIP-226) is laid over it by `withDynamicConfigs`; what a topic sets, by topic-config.ts.
+import type { Environment } from '@moldau/primitives/config-providers.ts';
+import { parseProperties } from '@moldau/primitives/properties.ts';
 import type { CleanerSettings } from '../log/compaction/cleaner-settings.ts';
 import type { ConfigOverrides } from '../image/image.ts';
+import { ConfigPlaceholders, isProviderConfig } from './config-placeholders.ts';
 import { consumerGroupsSettings, type ConsumerGroupsSettings } from './consumer-group-config.ts';
 import { listenersOf, peerListenerOf, type ListenerSettings } from './listeners.ts';
-import { parseProperties } from '@moldau/primitives/properties.ts';
 import { parseSetting } from './setting-value.ts';
 import { definitionOf, SettingValues } from './setting-values.ts';
 import type { SettingValue } from './setting.ts';
@@ -17,8 +19,10 @@ import { tokenSettings, type TokenSettings } from './token-settings.ts';
 import type { JumpLimits } from '../time/jump-guard.ts';
 
 export interface BrokerSettings {
-  /** What was set at the start, by name, as it was written. */
+  /** The static configs as text, with placeholders resolved. */
   readonly given: ReadonlyMap<string, string>;
+  /** Resolves placeholders in dynamic configs. */
+  readonly placeholders: ConfigPlaceholders;
 
   readonly nodeId: number;
   /** Somebody chose the id: a cluster does not give another. */
@@ -135,8 +139,13 @@ export interface SettingsOutcome {
 /**
  * @param file the text of a server.properties; empty when there is none
  * @param sets `key=value` each, stronger than the file
+ * @param environment the variables that an `env` config provider reads
  */
-export function brokerSettingsFrom(file: string, sets: readonly string[]): SettingsOutcome {
+export function brokerSettingsFrom(
+  file: string,
+  sets: readonly string[],
+  environment: Environment = {},
+): SettingsOutcome {
   const properties = parseProperties(file);
   const problems = properties.problems.map((problem) => `The settings file, ${problem}.`);
   const given = new Map(properties.entries.map(({ key, value }) => [key, value]));
@@ -149,13 +158,17 @@ export function brokerSettingsFrom(file: string, sets: readonly string[]): Setti
     }
   }
   given.delete('');
-  return brokerSettingsOf(given, problems);
+  const placeholders = new ConfigPlaceholders(given, environment);
+  const resolved = placeholders.resolve(given);
+  problems.push(...placeholders.problems, ...resolved.problems);
+  return brokerSettingsOf(resolved.configs, problems, placeholders);
 }
 
-/** The same from settings by name. */
+/** The same from configs by name, whose placeholders are already resolved. */
 export function brokerSettingsOf(
   given: ReadonlyMap<string, string>,
   earlierProblems: readonly string[] = [],
+  placeholders = new ConfigPlaceholders(new Map(), {}),
 ): SettingsOutcome {
   const problems = [...earlierProblems];
   const warnings: string[] = [];
@@ -163,6 +176,7 @@ export function brokerSettingsOf(
   for (const [name, text] of given) {
     const definition = definitionOf(name);
     if (definition === undefined) {
+      if (isProviderConfig(name)) continue;
       warnings.push(`The setting ${name} is not known and has no effect.`);
       continue;
     }
@@ -176,7 +190,11 @@ export function brokerSettingsOf(
       warnings.push(`The setting ${name} is accepted, but this broker does not act on it.`);
     }
   }
-  return { settings: typed(new SettingValues(values, problems), given), problems, warnings };
+  return {
+    settings: { ...typed(new SettingValues(values, problems)), given, placeholders },
+    problems,
+    warnings,
+  };
 }
 
 /**
@@ -187,18 +205,30 @@ export function withDynamicConfigs(
   settings: BrokerSettings,
   ...overrides: readonly (ConfigOverrides | undefined)[]
 ): BrokerSettings {
-  const set = overrides.flatMap((configs) => [...(configs ?? [])]);
-  if (set.length === 0) {
-    return settings;
-  }
-  const dynamic = set.filter(([name]) => (definitionOf(name)?.dynamic ?? 'read-only') !== 'read-only');
-  return { ...brokerSettingsOf(new Map([...settings.given, ...dynamic])).settings, given: settings.given };
+  return overrides.some((configs) => configs !== undefined)
+    ? applyDynamicConfigs(settings, overrides).settings
+    : settings;
 }
 
-function typed(values: SettingValues, given: ReadonlyMap<string, string>): BrokerSettings {
+/** Like `withDynamicConfigs`, but also returns the problems of the resulting configuration. */
+export function applyDynamicConfigs(
+  { given, placeholders }: BrokerSettings,
+  overrides: readonly (ConfigOverrides | undefined)[],
+): Omit<SettingsOutcome, 'warnings'> {
+  const resolved = overrides
+    .filter((configs) => configs !== undefined)
+    .map((configs) => placeholders.resolve(configs));
+  const dynamic = resolved
+    .flatMap(({ configs }) => [...configs])
+    .filter(([name]) => (definitionOf(name)?.dynamic ?? 'read-only') !== 'read-only');
+  const unresolved = resolved.flatMap(({ problems }) => problems);
+  const { settings, problems } = brokerSettingsOf(new Map([...given, ...dynamic]), unresolved, placeholders);
+  return { settings: { ...settings, given }, problems };
+}
+
+function typed(values: SettingValues): Omit<BrokerSettings, 'given' | 'placeholders'> {
   checkTogether(values);
   return {
-    given,
     ...place(values),
     autoCreateTopicsEnable: values.boolean('auto.create.topics.enable'),
     autoLeaderRebalanceEnable: values.boolean('auto.leader.rebalance.enable'),

@@ -3,6 +3,7 @@
 //
 // The list of synonyms of a value is everything that could give it, strongest first, with what each is set to. As in Kafka it begins
 // with the setting itself under the broker's name; what stands before that is another setting's business.
+import { hasPlaceholder } from '@moldau/primitives/config-providers.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
 import { topicNameProblem } from '../image/topic-rules.ts';
@@ -110,7 +111,8 @@ export function describeConfigs(
         : found(describeClientMetrics(image.clientMetricsConfigs.get(name)));
     case 'broker':
       if (name === '') {
-        return found(describeAllBrokers(image.brokerConfigs.get('')));
+        const defaults = layers.find(({ source }) => source === ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG);
+        return found(redactResolved(describeAllBrokers(defaults?.configs), image, context.brokerId));
       }
       if (!/^[+-]?\d+$/.test(name)) {
         return refused(ErrorCode.INVALID_REQUEST, `Broker id must be an integer, but it is: ${name}`);
@@ -121,7 +123,7 @@ export function describeConfigs(
           `Unexpected broker id, expected ${context.brokerId} or empty string, but received ${name}`,
         );
       }
-      return found(describeBroker(layers));
+      return found(redactResolved(describeBroker(layers), image, context.brokerId));
     default:
       return refused(ErrorCode.INVALID_REQUEST, `Unsupported resource type: ${resource.resourceType}`);
   }
@@ -188,6 +190,21 @@ function describeBroker(layers: readonly BrokerConfigLayer[]): DescribedConfig[]
     .filter((name) => definitionOf(name) === undefined)
     .map((name) => describeUnknown(name, synonymsOf(name, layers)));
   return [...known, ...unknown].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** Hides what dynamic placeholders resolve to. Otherwise a client could read the broker's files and environment. */
+function redactResolved(
+  configs: readonly DescribedConfig[],
+  { brokerConfigs }: MetadataImage,
+  brokerId: number,
+): DescribedConfig[] {
+  const isResolved = ({ name }: { readonly name: string }): boolean =>
+    ['', String(brokerId)].some((broker) => hasPlaceholder(brokerConfigs.get(broker)?.get(name) ?? ''));
+  return configs.map((config) => ({
+    ...config,
+    ...(isResolved(config) ? { value: null, isSensitive: true } : {}),
+    synonyms: config.synonyms.map((synonym) => (isResolved(synonym) ? { ...synonym, value: null } : synonym)),
+  }));
 }
 
 /** Only what was set for all brokers. */

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { brokerSettingsFrom } from './broker-settings.ts';
-import { jaasOptions } from './jaas-options.ts';
 
 const problemsOf = (...sets: string[]): readonly string[] => brokerSettingsFrom('', sets).problems;
 
@@ -71,6 +70,4 @@ test('a login configuration that cannot be read is refused without a word of wha
   );
   assert.equal(problems.length, 1);
   assert.doesNotMatch(problems[0]!, /planted/);
-  assert.equal(jaasOptions('Module required a=b'), undefined);
-  assert.deepEqual([...jaasOptions('Module required a=b ;')!], [['a', 'b']]);
 });

@@ -22,13 +22,16 @@ export function brokerLayers(
   settings: BrokerSettings,
   brokerId: number = settings.nodeId,
 ): readonly BrokerConfigLayer[] {
-  const none = new Map<string, string>();
+  const dynamic = (resourceName: string): ReadonlyMap<string, string> => {
+    const configs = image.brokerConfigs.get(resourceName);
+    return configs === undefined ? new Map() : settings.placeholders.resolve(configs).configs;
+  };
   return [
     {
       source: ConfigSource.DYNAMIC_BROKER_CONFIG,
-      configs: image.brokerConfigs.get(String(brokerId)) ?? none,
+      configs: dynamic(String(brokerId)),
     },
-    { source: ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG, configs: image.brokerConfigs.get('') ?? none },
+    { source: ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG, configs: dynamic('') },
     { source: ConfigSource.STATIC_BROKER_CONFIG, configs: settings.given },
   ];
 }

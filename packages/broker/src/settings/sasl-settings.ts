@@ -1,5 +1,5 @@
 // How one logs in at a listener: which mechanisms it offers, and what each of them has to know.
-import { jaasOptions } from './jaas-options.ts';
+import { JaasError, parseJaasOptions } from './jaas-config.ts';
 import { oauthSettings, type OauthSettings } from './oauth-settings.ts';
 import type { SettingValues } from './setting-values.ts';
 
@@ -42,12 +42,18 @@ const USER = 'user_';
 function plainUsers(values: SettingValues): ReadonlyMap<string, string> | undefined {
   const text = values.text('sasl.jaas.config');
   if (text === null) return undefined;
-  const options = jaasOptions(text);
-  values.require(
-    options !== undefined,
-    'sasl.jaas.config has the form: org.apache.kafka.common.security.plain.PlainLoginModule required user_NAME="PASSWORD" ...;',
-  );
-  const users = [...(options ?? [])].filter(([name]) => name.startsWith(USER));
+  let options: ReadonlyMap<string, string>;
+  try {
+    options = parseJaasOptions(text);
+  } catch (error) {
+    if (!(error instanceof JaasError)) throw error;
+    values.require(
+      false,
+      `Invalid sasl.jaas.config: ${error.message}. It has the form: org.apache.kafka.common.security.plain.PlainLoginModule required user_NAME="PASSWORD" ...;`,
+    );
+    return new Map();
+  }
+  const users = [...options].filter(([name]) => name.startsWith(USER));
   return users.length === 0
     ? undefined
     : new Map(users.map(([name, password]) => [name.slice(USER.length), password]));

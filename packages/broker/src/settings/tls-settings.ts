@@ -29,6 +29,8 @@ export interface TlsSettings {
 }
 
 const PROTOCOLS: readonly string[] = ['TLSv1.2', 'TLSv1.3'];
+/** Many Kafka configs still list these. Java accepts the names but never negotiates them, and neither do we. */
+const OBSOLETE_PROTOCOLS: readonly string[] = ['SSLv2Hello', 'SSLv3', 'TLSv1', 'TLSv1.1'];
 
 /** @param asksForLogin as in Kafka, such a listener asks for certificates only if that is set for it alone */
 export function tlsSettings(listener: string, asksForLogin: boolean, general: SettingValues): TlsSettings {
@@ -45,14 +47,15 @@ export function tlsSettings(listener: string, asksForLogin: boolean, general: Se
     key: text('ssl.keystore.key'),
     keyPassword: text('ssl.key.password'),
   };
-  const protocols = values.list('ssl.enabled.protocols');
+  const listed = values.list('ssl.enabled.protocols');
+  const protocols = listed.filter((protocol) => !OBSOLETE_PROTOCOLS.includes(protocol));
   values.require(
     keys.location !== undefined || (keys.key !== undefined && keys.chain !== undefined),
     `The listener ${listener} speaks TLS and has no certificate: set ssl.keystore.type=PEM and ssl.keystore.location to a file with its key and certificates.`,
   );
   values.require(
     protocols.length > 0 && protocols.every((protocol) => PROTOCOLS.includes(protocol)),
-    `ssl.enabled.protocols of the listener ${listener} is ${protocols.join(',') || 'empty'}: this broker has ${PROTOCOLS.join(', ')}.`,
+    `ssl.enabled.protocols of the listener ${listener} is ${listed.join(',') || 'empty'}: this broker has ${PROTOCOLS.join(', ')}.`,
   );
   const clientAuth =
     asksForLogin && !values.isSetForListener('ssl.client.auth') ? 'none' : text('ssl.client.auth');

@@ -16,10 +16,17 @@ const OPEN_FLAGS: Readonly<Record<OpenOptions['mode'], number>> = {
   create: fs.constants.O_RDWR | fs.constants.O_CREAT,
 };
 
+const OWNER_ONLY = 0o600;
+const DEFAULT_MODE = 0o666;
+
 export class NodeDisk implements Disk {
   async open(path: string, options: OpenOptions): Promise<DiskFile> {
     const flags = OPEN_FLAGS[options.mode];
-    const fd = await diskCall<number>(path, 'open', (done) => fs.open(path, flags, done));
+    const mode = options.ownerOnly === true ? OWNER_ONLY : DEFAULT_MODE;
+    const fd = await diskCall<number>(path, 'open', (done) => fs.open(path, flags, mode, done));
+    // An existing file keeps its mode on open. A failure is ignored because some volumes (SMB, FAT) have no
+    // modes, and a file of another owner cannot be changed.
+    if (options.ownerOnly === true) await new Promise((resolve) => fs.fchmod(fd, mode, resolve));
     return new NodeFile(path, fd, options.mode === 'read' ? 'read' : 'write');
   }
 

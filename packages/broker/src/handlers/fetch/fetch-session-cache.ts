@@ -4,8 +4,9 @@
 //   sessions     `max.incremental.fetch.session.cache.slots`; of one connection SESSIONS_OF_CONNECTION
 //   partitions   of all sessions together, as far as `moldau.memory.max.bytes` allows; of one a quarter of them
 //
-// Must stay true: never more sessions than slots; a session in use within the last two minutes is evicted only if its client holds more than a
-// fair share (fairness/fair-pool.ts); where the partitions are too many, the largest session goes first.
+// Invariants: there are never more sessions than slots. A session used within the last two minutes is evicted
+// for a smaller one only if its client holds more than a fair share (fairness/fair-pool.ts). When there are too
+// many partitions, the largest session is evicted first.
 import type { Random } from '@moldau/runtime';
 import { FairPool, holderOf, type PoolClient } from '../../fairness/fair-pool.ts';
 import { FetchSession } from './fetch-session.ts';

@@ -65,7 +65,10 @@ export async function openLocalMetadataStore(options: LocalMetadataStoreOptions)
     const { file, end } = await createMetadataFile(disk, folder, image);
     return new LocalMetadataStore(options, file, { image, end, snapshotEnd: end });
   }
-  const file = await disk.open(`${folder}/${newest}`, { mode: 'write' });
+  // An earlier release created the previous file, which is kept as a fallback, readable by all users.
+  for (const name of files.slice(1))
+    await (await disk.open(`${folder}/${name}`, { mode: 'read', ownerOnly: true })).close();
+  const file = await disk.open(`${folder}/${newest}`, { mode: 'write', ownerOnly: true });
   try {
     const recovered = await recoverMetadataFile(file);
     if (recovered.torn > 0) {

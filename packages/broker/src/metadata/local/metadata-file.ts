@@ -174,7 +174,8 @@ export async function createMetadataFile(
   const aside = `${path}${ASIDE_SUFFIX}`;
   await disk.remove(aside);
   let end: number;
-  const made = await disk.open(aside, { mode: 'create' });
+  // The metadata contains SCRAM credentials and password configs.
+  const made = await disk.open(aside, { mode: 'create', ownerOnly: true });
   try {
     end = await writeSnapshot(made, image);
     await made.close();

@@ -12,10 +12,13 @@ import type { BrokerSettings } from '../../settings/broker-settings.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { Membership } from '../../security/sasl/membership.ts';
 import type { MetadataStore } from '../metadata-store.ts';
+import type { ConfigCipher } from './config-cipher.ts';
 
 export interface ClusterOptions {
   /** Closed by whoever opened it. */
   readonly database: Database;
+  /** Encrypts sensitive broker configs in the database. */
+  readonly cipher?: ConfigCipher;
   readonly disk: Disk;
   /** The data folder, whose lock the caller holds: it remembers who this process is. */
   readonly folder: string;

@@ -33,6 +33,14 @@ import { PublishedImage, topicsOf } from '../published-image.ts';
 import * as tables from './metadata-tables.ts';
 import type { Link, Sizes, StoredChanges } from './metadata-tables.ts';
 import { lostHistory } from './cluster.ts';
+import {
+  CONFIG_KEY_OBJECT,
+  mapChange,
+  mapImage,
+  NO_CIPHER,
+  undecryptedConfigs,
+  type ConfigCipher,
+} from './config-cipher.ts';
 import { partitionRows } from './partition-rows.ts';
 import { topicsBetween } from './topics-between.ts';
 
@@ -42,6 +50,8 @@ export interface PostgresMetadataStoreOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  /** Encrypts sensitive broker configs. Every process that can alter them must pass it. */
+  readonly cipher?: ConfigCipher | undefined;
   /** Called once when this process can never again follow the metadata. */
   readonly onFatal: (reason: Error) => void;
   /** A new snapshot is made once the changes behind the last are larger than it and than this. Default 1 MiB. */
@@ -79,12 +89,18 @@ export async function openPostgresMetadataStore(
   let snapshot = await tables.readSnapshot(database);
   if (snapshot === undefined) {
     // The image that all begin with: one that a program of another version makes may be another.
-    await tables.writeSnapshot(database, tables.BEGINNING, snapshotText(emptyImage()));
+    await tables.writeSnapshot(database, tables.BEGINNING, snapshotText(emptyImage(), options));
     snapshot = await tables.readSnapshot(database);
   }
   assert(snapshot !== undefined, 'the snapshot of the metadata is gone');
-  const store = new PostgresMetadataStore(options, snapshot, decodeSnapshot(Buffer.from(snapshot.image)));
+  const store = new PostgresMetadataStore(options, snapshot, snapshotImage(snapshot.image, options));
   await store.begin();
+  const configs = options.cipher === undefined ? [] : undecryptedConfigs(store.image);
+  if (configs.length > 0)
+    options.logger.error(
+      { event: 'config.decryption_failed', configs, keyObject: CONFIG_KEY_OBJECT },
+      'dynamic configs cannot be decrypted, restore the key object in the bucket or set them again',
+    );
   return store;
 }
 
@@ -216,7 +232,12 @@ export class PostgresMetadataStore implements MetadataStore {
     const rows = partitionRows(this.image, image, topics);
     const from = this.#link;
     const to = { version: image.version, id: newUuid(random) };
-    const text = `[${texts.join(',')}]`;
+    const { encrypt } = this.#options.cipher ?? NO_CIPHER;
+    const stored = changes.map((change, i) => {
+      const encrypted = mapChange(change, encrypt);
+      return encrypted === change ? texts[i] : JSON.stringify(encrypted);
+    });
+    const text = `[${stored.join(',')}]`;
     const append = (queries: Queries): Promise<Sizes | undefined> =>
       tables.append(queries, from, to, text, rows, APPEND_MS);
     const sending: Sending = { id: to.id, state: 'new' };
@@ -259,7 +280,10 @@ export class PostgresMetadataStore implements MetadataStore {
 
   #apply(rows: readonly StoredChanges[], sizes: Sizes): void {
     const draft = new ImageDraft(this.image);
-    const changes = rows.flatMap((row) => JSON.parse(row.changes) as MetadataChange[]);
+    const { decrypt } = this.#options.cipher ?? NO_CIPHER;
+    const changes = rows
+      .flatMap((row) => JSON.parse(row.changes) as MetadataChange[])
+      .map((change) => mapChange(change, decrypt));
     const last = rows.at(-1) as StoredChanges;
     try {
       for (const change of changes) draft.apply(change);
@@ -282,7 +306,7 @@ export class PostgresMetadataStore implements MetadataStore {
     if (end.version <= version || follows || snapshot === undefined || snapshot.version <= version) {
       throw this.#die(lostHistory(this.#options.database.name, `version ${version} of the metadata`));
     }
-    const image = decodeSnapshot(Buffer.from(snapshot.image));
+    const image = snapshotImage(snapshot.image, this.#options);
     if (this.#sending?.state === 'sent') this.#sending.state = 'missed';
     this.#moveTo(snapshot, sizes, image, topicsBetween(this.image, image));
   }
@@ -335,7 +359,7 @@ export class PostgresMetadataStore implements MetadataStore {
 
   async #writeSnapshot(): Promise<void> {
     const { database, logger } = this.#options;
-    const text = snapshotText(this.image);
+    const text = snapshotText(this.image, this.#options);
     try {
       await tables.writeSnapshot(database, this.#link, text);
       this.#sizes = { changeSize: 0, snapshotSize: text.length };
@@ -382,8 +406,12 @@ function unavailable(cause: unknown): MetadataError {
   });
 }
 
-function snapshotText(image: MetadataImage): string {
-  return Buffer.from(encodeSnapshot(image)).toString();
+function snapshotText(image: MetadataImage, { cipher = NO_CIPHER }: PostgresMetadataStoreOptions): string {
+  return Buffer.from(encodeSnapshot(mapImage(image, cipher.encrypt))).toString();
+}
+
+function snapshotImage(text: string, { cipher = NO_CIPHER }: PostgresMetadataStoreOptions): MetadataImage {
+  return mapImage(decodeSnapshot(Buffer.from(text)), cipher.decrypt);
 }
 
 function countOf({ changes }: StoredChanges): number {

@@ -65,11 +65,9 @@ function attribute([type, value]: readonly Element[]): string {
   return `${keyword}=${escaped((encoding === 'utf16le' ? swapped(bytes) : bytes).toString(encoding))}`;
 }
 
+/** Java also escapes `=` and `#` anywhere, and every leading and trailing space. ACLs depend on the exact form. */
 const escaped = (text: string): string =>
-  text
-    .replaceAll(/[,+"\\<>;]/g, '\\$&')
-    .replace(/^[ #]/, '\\$&')
-    .replace(/(?<!^) $/, '\\ ');
+  text.replaceAll(/[,=+<>#;"\\]|(?<=^[ \r]*)[ \r]|[ \r](?=[ \r]*$)/g, '\\$&').replaceAll('\0', '\\00');
 
 function swapped(bytes: Buffer): Buffer {
   if (bytes.length % 2 !== 0) throw new RangeError('a text of 16 bits has half a letter');

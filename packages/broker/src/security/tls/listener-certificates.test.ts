@@ -112,9 +112,9 @@ test('a PKCS12 store works; what does not is refused, with no secret in the erro
   await refused(authority!.store(own, 'another'), /s\.p12 cannot be used/);
   await refused(
     Buffer.from([0xfe, 0xed, 0xfe, 0xed, 0, 0, 0, 9]),
-    /s\.p12 cannot be read as a store of Java's/,
+    /s\.p12 cannot be read as a Java keystore/,
   );
-  await refused(Buffer.from(own.cert), /has to hold a key and its certificates/);
+  await refused(Buffer.from(own.cert), /must contain a private key/);
 });
 
 test(

@@ -1,45 +1,75 @@
-// `ssl.principal.mapping.rules` (KIP-371): the user that the name in a certificate stands for. The first rule that fits the whole name counts.
+// Implements `ssl.principal.mapping.rules` (KIP-371), which maps a certificate's subject to a principal name.
+// The first rule whose pattern matches the whole subject applies.
 //
-//   RULE:^CN=(.*?),OU=Shop.*$/$1/L,DEFAULT        CN=Al,OU=Shop,O=Example -> al; others keep their whole name
+//   RULE:^CN=(.*?),OU=Shop.*$/$1/L,DEFAULT        CN=Al,OU=Shop,O=Example -> al; other subjects are unchanged
+//
+// Invariants: a rule gives the same name as in Kafka, or it is rejected at startup.
+// test/oracle/security-configs compares both implementations.
+import { translateJavaPattern, type JavaPattern } from './java-pattern.ts';
 
-interface Rule {
-  /** Undefined: any name, as it is. */
-  readonly pattern: RegExp | undefined;
-  readonly replacement: string;
-  readonly letters: string;
-}
+/** Returns the principal name for a subject in RFC 2253 form, or undefined if no rule matches. */
+export type PrincipalMapping = (subject: string) => string | undefined;
 
-const RULE = /\s*(?:(DEFAULT)|RULE:((?:\\.|[^\\/])*)\/((?:\\.|[^\\/])*)\/([LU]?))\s*(?:,|$)/y;
+// Kafka ignores any text between the case flag and the next comma. We reject it.
+const RULE = /\s*(?:(DEFAULT)|RULE:((?:\\.|[^\\/])*)\/((?:\\.|[^\\/])*)\/([LU]?))?\s*(?:,\s*|$)/y;
 
-/** From the name in a certificate to the user; undefined: no rule fits. @throws SyntaxError when they are no rules */
-export type PrincipalMapping = (name: string) => string | undefined;
-
+/** @throws SyntaxError if a rule is invalid */
 export function principalMapping(text: string): PrincipalMapping {
-  const rules = rulesOf(text);
-  return (name) => {
-    for (const { pattern, replacement, letters } of rules) {
-      if (pattern === undefined) return name;
-      if (!pattern.test(name)) continue;
-      const user = name.replace(pattern, replacement);
-      if (letters === 'L') return user.toLowerCase();
-      return letters === 'U' ? user.toUpperCase() : user;
-    }
-    return undefined;
-  };
-}
-
-function rulesOf(text: string): readonly Rule[] {
-  const rules: Rule[] = [];
+  const rules: PrincipalMapping[] = [];
   for (let at = 0; at < text.length; at = RULE.lastIndex) {
     RULE.lastIndex = at;
     const match = RULE.exec(text);
-    if (match === null) throw new SyntaxError(`Invalid rule: \`${text.slice(at).trim()}\``);
-    const [, byDefault, pattern = '', replacement = '', letters = ''] = match;
-    rules.push({
-      pattern: byDefault === undefined ? new RegExp(`^(?:${pattern})$`, 's') : undefined,
-      replacement: replacement.replaceAll(/\\(.)/g, '$1'),
-      letters,
-    });
+    if (match === null) throw invalid(text.slice(at), 'expected DEFAULT or RULE:pattern/replacement/[LU]');
+    const [rule, byDefault, pattern, replacement = '', letterCase = ''] = match;
+    try {
+      if (byDefault !== undefined) rules.push((subject) => subject);
+      else if (pattern !== undefined) rules.push(compileRule(pattern, replacement, letterCase));
+    } catch (error) {
+      throw invalid(rule, (error as Error).message);
+    }
   }
-  return rules;
+  return (subject) =>
+    rules
+      .values()
+      .map((rule) => rule(subject))
+      .find((name) => name !== undefined);
+}
+
+const invalid = (rule: string, reason: string): SyntaxError =>
+  new SyntaxError(`Invalid rule \`${rule.trim()}\` in ssl.principal.mapping.rules: ${reason}.`);
+
+function compileRule(pattern: string, replacement: string, letterCase: string): PrincipalMapping {
+  const translated = translateJavaPattern(pattern);
+  const whole = new RegExp(`^(?:${translated.source})$`, 'u');
+  const anywhere = new RegExp(translated.source, 'gu');
+  const template = translateReplacement(replacement, translated);
+  return (subject) => {
+    if (!whole.test(subject)) return undefined;
+    // Kafka tests the whole subject but then calls replaceAll, so an unanchored pattern can match again.
+    const name = subject.replaceAll(anywhere, template);
+    if (letterCase === 'L') return name.toLowerCase();
+    return letterCase === 'U' ? name.toUpperCase() : name;
+  };
+}
+
+/** Translates a replacement for Java's Matcher into one for String.replaceAll. */
+function translateReplacement(replacement: string, { groupCount, groupNumbers }: JavaPattern): string {
+  const reference = (group: number): string => (group === 0 ? '$&' : `$<g${group}>`);
+  let missingGroups = 0;
+  return replacement.replaceAll(
+    /\\(.)|\$(\d+)|\$\{(\w+)\}|\$/g,
+    (token, escaped?: string, digits?: string, name?: string) => {
+      if (escaped !== undefined) return escaped === '$' ? '$$' : escaped;
+      const named = groupNumbers.get(name ?? '');
+      if (named !== undefined) return reference(named);
+      // Java reads as many digits as still name a group.
+      for (let length = digits?.length ?? 0; length > 0; length--) {
+        const group = Number(digits?.slice(0, length));
+        if (group <= groupCount) return reference(group) + digits?.slice(length);
+      }
+      // Kafka keeps one reference to a missing group as text, unless the pattern has no groups at all.
+      if (digits !== undefined && groupCount > 0 && ++missingGroups === 1) return `$$${digits}`;
+      throw new SyntaxError(`"${token}" in the replacement does not refer to a group`);
+    },
+  );
 }

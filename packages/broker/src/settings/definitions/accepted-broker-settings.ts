@@ -24,7 +24,6 @@ const ROWS: readonly Row[] = [
   ['broker.session.timeout.ms', 'INT', '9000'],
   ['client.quota.callback.class', 'CLASS', null],
   ['compression.lz4.level', 'INT', '9', '[1,...,17]', 'cluster-wide'],
-  ['config.providers', 'LIST', '', '', 'cluster-wide'],
   ['controlled.shutdown.enable', 'BOOLEAN', 'true'],
   ['controller.performance.always.log.threshold.ms', 'LONG', '2000', '[0,...]', '', 'internal'],
   ['controller.performance.sample.period.ms', 'LONG', '60000', '[100,...]', '', 'internal'],

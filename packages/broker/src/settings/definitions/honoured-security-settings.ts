@@ -4,6 +4,15 @@ import type { SettingDefinition } from '../setting.ts';
 
 export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [
   {
+    name: 'config.providers',
+    type: 'LIST',
+    default: '',
+    honoured: true,
+    dynamic: 'cluster-wide',
+    documentation:
+      'Names of the providers (env, file, directory) that resolve placeholders in broker configs. Unlike in Kafka, it can be set only in the static config.',
+  },
+  {
     name: 'connection.failed.authentication.delay.ms',
     type: 'INT',
     default: '100',

@@ -4,8 +4,8 @@
 //   GetTelemetrySubscriptions -> ask:   ClientInstance (may it?) + clientTask (what?)
 //   PushTelemetry             -> push:  ClientInstance (may it?) -> decompress -> decodeMetrics -> RecentClientMetrics
 //
-// Must stay true: instances are bounded in number, the address with the most loses its oldest first; what a client pushes can make nothing but its own
-// request fail.
+// Invariants: the number of instances is bounded, and the address that holds the most is evicted first. What a
+// client pushes can fail only its own request.
 import { CODEC_NAMES, codecName, CompressionError } from '@moldau/protocol/compression/codec.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock } from '@moldau/runtime';

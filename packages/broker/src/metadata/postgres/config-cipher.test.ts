@@ -1,0 +1,85 @@
+import assert from 'node:assert/strict';
+import { after, describe, it } from 'node:test';
+import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
+import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
+import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
+import { migrate } from '../../database/migrate.ts';
+import { openPostgres } from '../../database/postgres-database.ts';
+import { recordingLogger } from '../../testing/recording-logger.ts';
+import { testDatabase } from '../../testing/test-database.ts';
+import { configCipher, openConfigCipher, type ConfigCipher } from './config-cipher.ts';
+import { openPostgresMetadataStore } from './postgres-metadata-store.ts';
+
+const PASSWORD = 'listener.name.clients.ssl.keystore.password';
+const [clock, random] = [new NodeClock(), new NodeRandom()];
+const real = await testDatabase('cipher');
+after(() => real.drop());
+
+it('encrypts passwords and unknown configs, and binds each value to its name', () => {
+  const { encrypt, decrypt } = configCipher(random.bytes(32), random);
+  assert.equal(encrypt('log.retention.ms', '5'), '5');
+  for (const name of [PASSWORD, 'plugin.secret']) {
+    const stored = encrypt(name, 'plänted');
+    assert.notEqual(stored, encrypt(name, 'plänted'));
+    assert.deepEqual([decrypt(name, stored), decrypt('ssl.provider', stored)], ['plänted', stored]);
+  }
+});
+
+/** A bucket that already holds this key. */
+const bucketWith = (key: Uint8Array) =>
+  ({
+    get: async () => key,
+    put: () => Promise.reject(new ObjectStoreError('EXISTS', '')),
+  }) as unknown as ObjectStore;
+
+describe('password configs in PostgreSQL', { skip: real.missing }, () => {
+  it('are encrypted in changes and snapshots, including those from an earlier release', async (t) => {
+    const database = await openPostgres({ url: real.url, clock });
+    t.after(() => database.close());
+    await migrate(database);
+    const logged: string[] = [];
+    /** Opens the store, optionally sets the password, and returns the password that the image holds. */
+    const session = async (cipher: ConfigCipher | undefined, snapshotAfterBytes: number, value?: string) => {
+      const options = {
+        database,
+        clock,
+        random,
+        logger: recordingLogger(logged),
+        cipher,
+        snapshotAfterBytes,
+      };
+      const store = await openPostgresMetadataStore({ ...options, onFatal: (error) => assert.fail(error) });
+      if (value !== undefined) {
+        const change = {
+          kind: 'configs-changed',
+          resource: 'broker',
+          name: '1',
+          configs: { [PASSWORD]: value },
+        } as const;
+        await store.propose(() => ({ changes: [change], answer: 0 }));
+      }
+      await store.close();
+      return store.image.brokerConfigs.get('1')?.get(PASSWORD);
+    };
+    const plainRows = async (): Promise<number> => {
+      const text = `select 1 from changes where changes like '%planted%' union all select 1 from metadata_snapshot where image like '%planted%'`;
+      return (await database.query({ name: '', text })).length;
+    };
+    // Values this long trigger a snapshot when the threshold is 0.
+    const [first, second] = ['planted'.repeat(200), 'planted'.repeat(600)];
+    await session(undefined, 0, first);
+    assert.equal(await plainRows(), 2);
+    const cipher = await openConfigCipher({ database, objects: bucketWith(random.bytes(32)), random });
+    assert.deepEqual([await plainRows(), await session(cipher, 0)], [0, first]);
+    for (const [snapshotAfterBytes, value] of [
+      [0, second],
+      [1e9, 'planted'],
+    ] as const) {
+      await session(cipher, snapshotAfterBytes, value);
+      assert.deepEqual([await plainRows(), await session(cipher, 1e9)], [0, value]);
+    }
+    assert.deepEqual(logged, []);
+    assert.match((await session(configCipher(random.bytes(32), random), 1e9)) ?? '', /^moldau-encrypted/);
+    assert.match(logged.join(), /config\.decryption_failed/);
+  });
+});

@@ -1,0 +1,162 @@
+// Encrypts sensitive dynamic broker configs before they are written to PostgreSQL (AES-256-GCM).
+//
+// The key is an object in the cluster's bucket. A dump, standby or WAL archive of the database therefore reveals
+// no password, and the operator has no extra secret to distribute. The in-memory image holds plain text.
+//
+// Invariants:
+// - A value is bound to its config name, so it cannot be moved to a config that DescribeConfigs shows.
+// - A value that cannot be decrypted stays encrypted and is written back unchanged. Tools that open the
+//   metadata without the bucket rely on this.
+import { createCipheriv, createDecipheriv } from 'node:crypto';
+import { ObjectStoreError, type ObjectStore, type Random } from '@moldau/runtime';
+import type { Queries, Statement } from '../../database/database.ts';
+import type { MetadataChange } from '../../image/change.ts';
+import type { MetadataImage } from '../../image/image.ts';
+import { definitionOf } from '../../settings/setting-values.ts';
+import { isSensitive } from '../../settings/setting.ts';
+import { decodeSnapshot, encodeSnapshot } from '../image-snapshot.ts';
+import { MetadataError } from '../metadata-store.ts';
+import { readSnapshot } from './metadata-tables.ts';
+
+/** The key of the object that holds the encryption key. */
+export const CONFIG_KEY_OBJECT = 'keys/broker-configs';
+
+const PREFIX = 'moldau-encrypted:v1:';
+const KEY_BYTES = 32;
+const NONCE_BYTES = 12;
+const TAG_BYTES = 16;
+
+/** Transforms one config value. */
+export type ValueMapper = (name: string, value: string) => string;
+
+export interface ConfigCipher {
+  readonly encrypt: ValueMapper;
+  readonly decrypt: ValueMapper;
+}
+
+/** For tools that have no access to the bucket and do not alter broker configs. */
+export const NO_CIPHER: ConfigCipher = { encrypt: (_, value) => value, decrypt: (_, value) => value };
+
+export function configCipher(key: Uint8Array, random: Random): ConfigCipher {
+  return {
+    encrypt(name, value) {
+      // Kafka also treats unknown configs as sensitive.
+      const definition = definitionOf(name);
+      if ((definition !== undefined && !isSensitive(definition)) || value.startsWith(PREFIX)) return value;
+      const nonce = random.bytes(NONCE_BYTES);
+      const cipher = createCipheriv('aes-256-gcm', key, nonce).setAAD(Buffer.from(name));
+      const encrypted = Buffer.concat([cipher.update(value), cipher.final()]);
+      return PREFIX + Buffer.concat([nonce, cipher.getAuthTag(), encrypted]).toString('base64');
+    },
+    decrypt(name, value) {
+      if (!value.startsWith(PREFIX)) return value;
+      const bytes = Buffer.from(value.slice(PREFIX.length), 'base64');
+      try {
+        const nonce = bytes.subarray(0, NONCE_BYTES);
+        const decipher = createDecipheriv('aes-256-gcm', key, nonce, { authTagLength: TAG_BYTES });
+        decipher.setAAD(Buffer.from(name)).setAuthTag(bytes.subarray(NONCE_BYTES, NONCE_BYTES + TAG_BYTES));
+        const plain = [decipher.update(bytes.subarray(NONCE_BYTES + TAG_BYTES)), decipher.final()];
+        return Buffer.concat(plain).toString();
+      } catch {
+        return value;
+      }
+    },
+  };
+}
+
+export interface ConfigCipherOptions {
+  readonly database: Queries;
+  readonly objects: ObjectStore;
+  readonly random: Random;
+  /** Write to neither the bucket nor the database. */
+  readonly readOnly?: boolean;
+}
+
+/**
+ * Reads the key from the bucket or creates it, and encrypts what an earlier release stored in plain text.
+ * @throws ObjectStoreError, DatabaseError, MetadataError (rejects)
+ */
+export async function openConfigCipher(options: ConfigCipherOptions): Promise<ConfigCipher> {
+  const { database, objects, random, readOnly = false } = options;
+  let key = await objects.get(CONFIG_KEY_OBJECT).catch(ignore('NOT_FOUND'));
+  if (key === undefined) {
+    if (readOnly) return NO_CIPHER;
+    await objects
+      .put(CONFIG_KEY_OBJECT, [random.bytes(KEY_BYTES)], { onlyNew: true })
+      .catch(ignore('EXISTS'));
+    key = await objects.get(CONFIG_KEY_OBJECT);
+  }
+  if (key.length !== KEY_BYTES)
+    throw new MetadataError(
+      'CORRUPT',
+      `The object ${CONFIG_KEY_OBJECT} in ${objects.name} has ${key.length} bytes instead of ${KEY_BYTES}. Restore it from a backup of the bucket.`,
+    );
+  const cipher = configCipher(key, random);
+  if (!readOnly) await encryptStoredConfigs(database, cipher);
+  return cipher;
+}
+
+const ignore =
+  (code: ObjectStoreError['code']) =>
+  (error: unknown): undefined => {
+    if (!(error instanceof ObjectStoreError) || error.code !== code) throw error;
+  };
+
+/** The `broker/config` names whose values are still encrypted after decryption, because the key is wrong. */
+export function undecryptedConfigs({ brokerConfigs }: MetadataImage): string[] {
+  return [...brokerConfigs].flatMap(([broker, configs]) =>
+    [...configs]
+      .filter(([, value]) => value.startsWith(PREFIX))
+      .map(([name]) => `${broker || 'default'}/${name}`),
+  );
+}
+
+/** Returns `change` itself unless it alters broker configs. */
+export function mapChange(change: MetadataChange, map: ValueMapper): MetadataChange {
+  if (change.kind !== 'configs-changed' || change.resource !== 'broker') return change;
+  const entries = Object.entries(change.configs);
+  return {
+    ...change,
+    configs: Object.fromEntries(
+      entries.map(([name, value]) => [name, value === null ? null : map(name, value)]),
+    ),
+  };
+}
+
+export function mapImage(image: MetadataImage, map: ValueMapper): MetadataImage {
+  const brokerConfigs = new Map(
+    [...image.brokerConfigs].map(([broker, configs]) => [
+      broker,
+      new Map([...configs].map(([name, value]) => [name, map(name, value)])),
+    ]),
+  );
+  return { ...image, brokerConfigs };
+}
+
+const BROKER_CHANGES: Statement = {
+  name: '',
+  text: `select version, changes from changes where changes like '%"resource":"broker"%'`,
+};
+const UPDATE_CHANGES: Statement = { name: '', text: 'update changes set changes = $2 where version = $1' };
+const UPDATE_SNAPSHOT: Statement = {
+  name: '',
+  text: 'update metadata_snapshot set image = $2 where version = $1',
+};
+
+/** Rewrites rows in place. They decode to the same metadata, so running brokers are not affected. */
+async function encryptStoredConfigs(database: Queries, { encrypt }: ConfigCipher): Promise<void> {
+  for (const row of await database.query<{ version: number; changes: string }>(BROKER_CHANGES)) {
+    const changes = JSON.parse(row.changes) as MetadataChange[];
+    const text = JSON.stringify(changes.map((change) => mapChange(change, encrypt)));
+    if (text !== row.changes) await database.query(UPDATE_CHANGES, [row.version, text]);
+  }
+  const snapshot = await readSnapshot(database);
+  if (snapshot === undefined) return;
+  const image = decodeSnapshot(Buffer.from(snapshot.image));
+  const hasPlainText = image.brokerConfigs
+    .values()
+    .some((configs) => configs.entries().some(([name, value]) => encrypt(name, value) !== value));
+  if (!hasPlainText) return;
+  const text = Buffer.from(encodeSnapshot(mapImage(image, encrypt))).toString();
+  await database.query(UPDATE_SNAPSHOT, [snapshot.version, text]);
+}

@@ -1,0 +1,127 @@
+// Config providers in a running broker (the case t02), with static and dynamic configs.
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import test, { type TestContext } from 'node:test';
+import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import { createTopic } from '../testing/calls.ts';
+import { configOf, setConfig, topicResource } from '../testing/config-calls.ts';
+import { authenticate, handshake } from '../testing/login-calls.ts';
+import { simulate, type SimulatedCluster } from '../testing/simulated-cluster.ts';
+import { brokerSettingsFrom } from './broker-settings.ts';
+import { ConfigResourceType } from './config-resource.ts';
+
+const MODULE = 'org.apache.kafka.common.security.plain.PlainLoginModule required';
+const JAAS = 'listener.name.sasl_plaintext.plain.sasl.jaas.config';
+const SERVER_PROPERTIES = `
+listeners=SASL_PLAINTEXT://:9092
+config.providers=env
+config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider
+sasl.enabled.mechanisms=PLAIN
+${JAAS}=${MODULE} \\
+  user_single='s3cret' \\
+  user_odd="a;b=c,d \\\\"q\\\\" \\\\\\\\ \\u00fc" \\
+  user_svc-a.b="x" \\
+  user_admin="\${env:ADMIN_PASSWORD}";
+`;
+
+test('the password is the value of the variable, and JAAS quoting follows Java', () => {
+  const { settings, problems, warnings } = brokerSettingsFrom(SERVER_PROPERTIES, [], {
+    ADMIN_PASSWORD: 'real-one',
+  });
+  assert.deepEqual([problems, warnings], [[], []]);
+  assert.deepEqual(Object.fromEntries(settings.listeners[0]!.sasl!.plainUsers!), {
+    single: 's3cret',
+    odd: 'a;b=c,d "q" \\ ü',
+    'svc-a.b': 'x',
+    admin: 'real-one',
+  });
+});
+
+test('a placeholder that is unresolved or resolves to an invalid value is a problem that reveals no value', () => {
+  const problemsOf = (...sets: string[]) =>
+    brokerSettingsFrom('', sets, { SECRET: 'planted' }).problems.join('\n');
+  assert.match(brokerSettingsFrom(SERVER_PROPERTIES, []).problems.join(), /ADMIN_PASSWORD is not set/);
+  assert.match(problemsOf('broker.rack=${env:SECRET}'), /no config provider named "env"/);
+  assert.match(problemsOf('config.providers=vault'), /Cannot create config provider "vault"/);
+  const invalid = problemsOf('config.providers=env', 'num.partitions=${env:SECRET}');
+  assert.match(invalid, /num\.partitions.*not a valid INT/);
+  assert.doesNotMatch(invalid, /planted/);
+});
+
+/** A directory of secrets, and the broker configs that allow reading it. */
+function secrets(t: TestContext) {
+  const directory = mkdtempSync(join(tmpdir(), 'moldau-providers-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  writeFileSync(join(directory, 'retention'), '12345');
+  writeFileSync(join(directory, 'password'), 'from-file');
+  const settings = [
+    'listeners=PLAINTEXT://broker:9092,SASL_PLAINTEXT://broker:9093',
+    'sasl.enabled.mechanisms=PLAIN',
+    `${JAAS}=${MODULE} user_admin="static";`,
+    'node.id=1',
+    'config.providers=directory',
+    `config.providers.directory.param.allowed.paths=${directory}`,
+  ];
+  return { directory, settings, placeholder: (name: string) => `\${directory:${directory}:${name}}` };
+}
+
+const broker = (resourceName: string) => ({ resourceType: ConfigResourceType.BROKER, resourceName });
+
+async function canAuthenticate(cluster: SimulatedCluster, password: string): Promise<boolean> {
+  const client = await cluster.connect(1);
+  await handshake(client, 'PLAIN');
+  return (await authenticate(client, `\0admin\0${password}`)).errorCode === 0;
+}
+
+test('a dynamic config is stored as its placeholder, applied as its value, and never described', (t) => {
+  const { settings, placeholder } = secrets(t);
+  return simulate({ settings }, async (cluster) => {
+    const client = await cluster.connect();
+    await createTopic(client, 'orders');
+    assert.equal(await setConfig(client, broker(''), 'log.retention.ms', placeholder('retention')), 0);
+    const { brokerConfigs } = cluster.running.brokers[0]!.services.metadata.image;
+    assert.equal(brokerConfigs.get('')?.get('log.retention.ms'), placeholder('retention'));
+    assert.equal((await configOf(client, topicResource('orders'), 'retention.ms'))?.[0], '12345');
+    for (const name of ['', '1'])
+      assert.equal((await configOf(client, broker(name), 'log.retention.ms'))?.[0], null);
+  });
+});
+
+test('a client can neither store an unresolvable config nor change the providers', (t) => {
+  const { settings, placeholder } = secrets(t);
+  return simulate({ settings }, async (cluster) => {
+    const client = await cluster.connect();
+    for (const [name, value] of [
+      ['log.retention.ms', placeholder('missing')],
+      ['log.retention.ms', placeholder('password')],
+      ['unknown', '${directory:/etc:passwd}'],
+      ['config.providers', 'env'],
+      ['config.providers.directory.param.allowed.paths', '/'],
+      [JAAS, `${MODULE} user_admin;`],
+    ] as const)
+      assert.equal(
+        await setConfig(client, broker('1'), name, value),
+        ErrorCode.INVALID_REQUEST,
+        `${name}=${value}`,
+      );
+  });
+});
+
+test('a dynamic JAAS config applies after a restart, and stops startup if it no longer resolves', (t) => {
+  const { directory, settings, placeholder } = secrets(t);
+  return simulate({ settings }, async (cluster) => {
+    const jaas = `${MODULE} user_admin="${placeholder('password')}";`;
+    assert.equal(await setConfig(await cluster.connect(), broker('1'), JAAS, jaas), 0);
+    await cluster.stop();
+    await cluster.start();
+    const accepted: boolean[] = [];
+    for (const password of ['from-file', 'static', placeholder('password')])
+      accepted.push(await canAuthenticate(cluster, password));
+    assert.deepEqual(accepted, [true, false, false]);
+    await cluster.stop();
+    rmSync(join(directory, 'password'));
+    await assert.rejects(cluster.start(), /dynamic broker config cannot be applied.*ENOENT/);
+  });
+});
