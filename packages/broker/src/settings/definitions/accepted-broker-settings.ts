@@ -57,7 +57,7 @@ const ROWS: readonly Row[] = [
   ['group.share.initialize.retry.interval.ms', 'INT', '30000', '[1,...]', '', 'internal'],
   ['group.share.persister.class.name', 'STRING', 'org.apache.kafka.server.share.persister.DefaultStatePersister', '', '', 'internal'],
   ['group.streams.assignor.offload.enable', 'BOOLEAN', 'true', '', 'cluster-wide', 'internal'],
-  ['group.streams.num.warmup.replicas', 'INT', '2', '[0,...]'],
+  ['group.streams.num.warmup.replicas', 'INT', '2', '[0,...]', '', 'internal'],
   ['initial.broker.registration.timeout.ms', 'INT', '60000'],
   ['internal.metadata.delete.delay.millis', 'LONG', '60000', '', '', 'internal'],
   ['internal.metadata.log.segment.bytes', 'INT', null, '', '', 'internal'],

@@ -153,6 +153,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: true,
     dynamic: 'cluster-wide',
+    internal: true,
     documentation:
       'Changelog lag, in records, up to which a member considers a task caught up. Sent to members.',
   },
@@ -168,7 +169,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
   {
     name: 'streams.assignor.name',
     type: 'STRING',
-    default: null,
+    default: 'sticky',
     honoured: true,
     dynamic: 'cluster-wide',
     documentation: 'The task assignor of the group. Only sticky is supported.',
@@ -217,6 +218,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     valid: '[0,...]',
     honoured: false,
     dynamic: 'cluster-wide',
+    internal: true,
     documentation: 'Ignored: like Kafka 4.4, Moldau assigns no warm-up tasks.',
   },
   {
@@ -244,6 +246,7 @@ export const GROUP_SETTINGS: readonly SettingDefinition[] = [
     valid: '[1,...]',
     honoured: true,
     dynamic: 'cluster-wide',
+    internal: true,
     documentation: 'How often, in ms, members report their task offsets.',
   },
 ];

@@ -30,6 +30,7 @@ export const HONOURED_STREAMS_SETTINGS: readonly SettingDefinition[] = [
       'Changelog lag, in records, up to which a member considers a task caught up. Sent to members.',
     ),
     type: 'LONG',
+    internal: true,
   },
   {
     name: 'group.streams.assignors',
@@ -56,14 +57,20 @@ export const HONOURED_STREAMS_SETTINGS: readonly SettingDefinition[] = [
     dynamic: 'read-only',
     documentation: `Set it to ${IN_MEMORY_DESCRIPTION_PLUGIN} to collect topology descriptions (KIP-1331). Other classes are rejected.`,
   },
-  row('max.warmup.replicas', 20, '[0,...]', most('num.warmup.replicas')),
-  row('min.task.offset.interval.ms', 15_000, '[1,...]', least('task.offset.interval.ms')),
-  row(
-    'task.offset.interval.ms',
-    60_000,
-    '[1,...]',
-    'How often, in ms, members of streams groups report their task offsets.',
-  ),
+  { ...row('max.warmup.replicas', 20, '[0,...]', most('num.warmup.replicas')), internal: true },
+  {
+    ...row('min.task.offset.interval.ms', 15_000, '[1,...]', least('task.offset.interval.ms')),
+    internal: true,
+  },
+  {
+    ...row(
+      'task.offset.interval.ms',
+      60_000,
+      '[1,...]',
+      'How often, in ms, members of streams groups report their task offsets.',
+    ),
+    internal: true,
+  },
   row(
     'assignment.interval.ms',
     1000,
