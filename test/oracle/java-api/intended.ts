@@ -36,8 +36,7 @@ export const INTENDED: readonly IntendedDifference[] = [
   },
   {
     pattern: /^describeConfigs broker\.entries\[listener[^\]]*\]\.(isReadOnly\tfalse\ttrue|documentation)/,
-    reason:
-      'Moldau cannot change its listeners or their JAAS configs at runtime, and reports them as read-only.',
+    reason: 'Moldau cannot change its listeners at runtime, and it documents listener-prefixed configs.',
   },
   {
     pattern: /^describeConfigs broker\.entries\[super\.users\]/,

@@ -183,7 +183,8 @@ function describeBroker(layers: readonly BrokerConfigLayer[]): DescribedConfig[]
       definition,
       resolved,
       synonymsOf(definition.name, layers),
-      definition.dynamic === 'read-only',
+      // Kafka reports the JAAS config of a listener's mechanism as read-only.
+      definition.dynamic === 'read-only' || definition.name.endsWith('.sasl.jaas.config'),
     );
   });
   const unknown = others
