@@ -1,5 +1,6 @@
 // The settings of connectors as tables, for docs/connect/.
 import { CONVERTERS } from '@moldau/connect/converters/known-converters.ts';
+import { REGISTRY_SETTINGS } from '@moldau/connect/converters/registry/registry-converters.ts';
 import { CONNECTORS } from '@moldau/connect/known-connectors.ts';
 import type { Setting, Settings } from '@moldau/connect/settings/setting.ts';
 import { SINK_SETTINGS } from '@moldau/connect/sink/sink-settings.ts';
@@ -50,15 +51,17 @@ export const CONNECTOR_SECTIONS: Readonly<Record<string, () => string>> = {
   'all-sinks': () => table(SINK_SETTINGS),
   'all-sources': () => table(SOURCE_SETTINGS),
   converters: () => {
-    const [registry] = CONVERTERS.slice(-1);
-    const asking = CONVERTERS.filter(({ settings }) => settings === registry!.settings);
     const names = markdownTable(
       ['Name', "Kafka Connect's class", 'What it reads and writes'],
       CONVERTERS.map(({ name, classes, doc }) => [`\`${name}\``, `\`${classes.join()}\``, capital(doc)]),
     );
-    const json = CONVERTERS.find(({ name }) => name === 'json')!;
-    const shared = asking.map(({ name }) => `\`${name}\``).join(', ');
-    return `${names}\n\nSettings of \`json\`:\n\n${table(json.settings)}\n\nSettings of ${shared}:\n\n${table(registry!.settings)}`;
+    const own = CONVERTERS.map((converter) => ({
+      ...converter,
+      settings: Object.fromEntries(
+        Object.entries(converter.settings).filter(([name]) => !(name in REGISTRY_SETTINGS)),
+      ),
+    })).filter(({ settings }) => Object.keys(settings).length > 0);
+    return `${names}\n\n${tableOf(own)}\n\nAll converters that use a schema registry also have these configs:\n\n${table(REGISTRY_SETTINGS)}`;
   },
   transforms: () => `${tableOf(TRANSFORMS)}\n\nEach has these besides:\n\n${table(OF_ALL_TRANSFORMS)}`,
   predicates: () => tableOf(PREDICATES),

@@ -54,7 +54,7 @@ void test("Confluent's client for Python reads what we write, and we what it wri
     .split('\n');
   assert.deepEqual(
     lines.map((line) => JSON.parse(line) as unknown),
-    ['2026-12-20T09:00:00+00:00', '2026-12-20T09:00:00.000Z'].flatMap((at) =>
+    ['2026-12-20T09:00:00+00:00', AT.getTime()].flatMap((at) =>
       [7, null].map((n) => ({ page: '/책', n, at })),
     ),
   );

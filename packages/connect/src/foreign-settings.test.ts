@@ -44,11 +44,12 @@ void test('what is not known here is passed over and told, as far as the connect
   assert.deepEqual((await plan(settings)).passedOver, [
     '"index.name" does nothing here.',
     '"behaviour.on.null.values" does nothing here. Is "behavior.on.null.values" meant?',
-    '"transforms.unwrap.add.headers" does nothing here. Is "transforms.unwrap.add.fields" meant?',
     '"transforms.old.type" does nothing: old is none of its "transforms".',
-    '"key.converter.schemas.enable" does nothing here.',
+    '"key.converter.schemas.enable" has no effect: only the JSON converter has an envelope.',
   ]);
-  assert.equal((await problems({ ...settings, 'connector.class': 'search' })).length, 5);
+  assert.equal((await problems({ ...settings, 'connector.class': 'search' })).length, 4);
+  // An unknown config of a transform could change the data, so it is always rejected.
+  assert.equal((await problems({ ...settings, 'transforms.key.feild': 'id' })).length, 1);
 });
 
 void test('what forms send without a value is as if it were not there', async () => {

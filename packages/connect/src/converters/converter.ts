@@ -1,36 +1,38 @@
-// What a converter is: it makes data of the bytes of a key or a value, and bytes of data. Names and settings are Kafka Connect's.
+// A converter translates between the bytes of a key or a value and the data model. Its class names and configs
+// are Kafka Connect's:
 //
 //     value.converter: org.apache.kafka.connect.json.JsonConverter        or json
 //     value.converter.schemas.enable: false
 //
-// Must stay true: null stays null (a record that deletes); bytes that are not of that kind throw, and the record is refused, not the batch.
+// Invariants: a tombstone stays a tombstone. A DataError rejects one record, never its batch.
 
 import type { Clock } from '@moldau/runtime';
 import { RetriableError } from '../connector.ts';
 import type { Data } from '../data/schema.ts';
+import type { Section } from '../settings/check-section.ts';
 import type { Settings, SettingsOf } from '../settings/setting.ts';
 
+/**
+ * Both methods return a promise only if they must call a schema registry. They throw a DataError for a fault of
+ * the record, ConverterWaits if the registry is unavailable, and ConnectorFailure if it is misconfigured.
+ */
 export interface Converter {
-  /** A promise only where something has to be asked for. @throws ConverterWaits; what is wrong with the bytes */
   read(bytes: Uint8Array, topic: string): Data | Promise<Data>;
-  /** @throws ConverterWaits; what is wrong with the data */
   write(data: Data, topic: string): Uint8Array | null | Promise<Uint8Array | null>;
 }
 
 export interface ConverterUse {
   readonly part: 'key' | 'value';
-  /** It was named by Kafka Connect's class, whose defaults are meant then. */
+  /** Whether the config names the Java class. If so, that class's defaults apply. */
   readonly byClass: boolean;
   readonly clock: Clock;
 }
 
-export interface ConverterDefinition<S extends Settings = Settings> {
+export interface ConverterDefinition<S extends Settings = Settings> extends Section<S> {
   readonly name: string;
   readonly doc: string;
-  /** Kafka Connect's classes. */
+  /** The Java classes that this converter replaces. */
   readonly classes: readonly string[];
-  readonly settings: S;
-  check?(settings: SettingsOf<S>): readonly string[];
   open(settings: SettingsOf<S>, use: ConverterUse): Converter;
 }
 
@@ -40,7 +42,13 @@ export function defineConverter<const S extends Settings>(
   return definition;
 }
 
-/** Nothing is wrong with the record: what the converter needs to know cannot be asked for now. */
+const NO_REGISTRY = 'this converter does not use a schema registry';
+
+/** Configs of other converters that real config files often set. Kafka Connect ignores them too. */
+export const NO_REGISTRY_CONFIGS = { 'schema.registry.': NO_REGISTRY, 'basic.auth.': NO_REGISTRY };
+export const NO_ENVELOPE_CONFIGS = { 'schemas.enable': 'only the JSON converter has an envelope' };
+
+/** The schema registry is unavailable. The record is not at fault, and the conversion is retried. */
 export class ConverterWaits extends RetriableError {
   override readonly name = 'ConverterWaits';
 }

@@ -1,23 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import { ExactNumber } from '../data/exact-number.ts';
 import { type Data, DECIMAL, TIMESTAMP } from '../data/schema.ts';
+import { openConverter } from '../testing/open-converter.ts';
 import type { Converter } from './converter.ts';
-import { jsonConverter } from './json-converter.ts';
 
-function converter(
-  schemas: boolean | undefined,
-  byClass = false,
-  format: 'BASE64' | 'NUMERIC' = 'BASE64',
-): Converter {
-  const settings = {
+function converter(schemas: boolean | undefined, byClass = false, format = 'BASE64'): Converter {
+  return openConverter(byClass ? 'JsonConverter' : 'json', {
     'schemas.enable': schemas,
-    'schemas.cache.size': 10,
     'decimal.format': format,
-    'replace.null.with.default': true,
-  };
-  return jsonConverter.open(settings, { part: 'value', byClass, clock: new SimulatedClock() });
+  });
 }
 
 const read = (text: string, of = converter(false)): unknown =>
@@ -60,7 +52,11 @@ void test('a schema says what numbers and texts mean, there and back', () => {
     note: 'none',
   });
   assert.deepEqual(JSON.parse(written(data, of)), {
-    schema: { type: 'struct', fields },
+    schema: JSON.parse(
+      JSON.stringify({ type: 'struct', fields }, (_, each: object) =>
+        each?.constructor === Object && 'type' in each ? { optional: false, ...each } : each,
+      ),
+    ),
     payload: { ...payload, note: 'none' },
   });
   assert.match(written(data, converter(false, false, 'NUMERIC')), /"amount":-1.50/);
@@ -75,8 +71,34 @@ void test('names the field that does not fit its schema', () => {
   };
   const text = (b: unknown): string => JSON.stringify({ schema, payload: { a: { b } } });
   assert.throws(() => read(text('x'), converter(true)), /Field "a.b": Expected an integer, but found "x"/);
-  assert.throws(
-    () => read(text(null), converter(true)),
-    /field "a": field "b": it is null, and has to be int32/,
-  );
+  assert.throws(() => read(text(null), converter(true)), /Field "a.b": A value of type int32 is required/);
+});
+
+void test('keeps every digit of a NUMERIC decimal', () => {
+  const schema = `{"type":"bytes","optional":false,"name":"${DECIMAL}","version":1,"parameters":{"scale":"18"}}`;
+  const text = `{"schema":${schema},"payload":1.123456789012345678}`;
+  const numeric = converter(true, false, 'NUMERIC');
+  assert.equal(written(numeric.read(Buffer.from(text), 't') as Data, numeric), text);
+});
+
+void test('rejects an invalid schema in the envelope', () => {
+  for (const schema of [
+    7,
+    { type: 'constructor' },
+    { type: 'array' },
+    { type: 'struct', fields: [{ type: 'int8' }] },
+    { type: 'struct', fields: [1, 2].map(() => ({ field: 'a', type: 'int8' })) },
+    { type: 'int8', optional: true, default: 'x' },
+    { type: 'bytes', optional: true, name: DECIMAL, parameters: { scale: '2000000000' } },
+  ])
+    assert.throws(() => read(JSON.stringify({ schema, payload: null }), converter(true)), {
+      name: 'DataError',
+    });
+});
+
+void test('reads records without an envelope if schema.content is set', () => {
+  const fixed = openConverter('JsonConverter', {
+    'schema.content': `{"type":"int64","name":"${TIMESTAMP}"}`,
+  });
+  assert.deepEqual(read('5', fixed), new Date(5));
 });

@@ -1,86 +1,94 @@
-// JSON, with or without Connect's envelope:
+// Kafka Connect's JsonConverter: JSON with or without an envelope.
 //
-//     { "schema": { "type": "struct", "fields": [...] }, "payload": { "page": "/books" } }        schemas.enable
-//     { "page": "/books" }
+//     { "schema": { "type": "struct", "fields": [...] }, "payload": { "page": "/books" } }     schemas.enable=true
+//     { "page": "/books" }                                                                     schemas.enable=false
+//
+// Invariants: a payload that does not match its schema is rejected. Kafka would coerce it or drop fields.
 
-import { parseJson } from '../data/json.ts';
 import { fromPayload } from '../data/conform.ts';
-import { toPayload } from '../data/payload.ts';
-import type { Data, DataSchema } from '../data/schema.ts';
-import { choice, flag, optional, whole } from '../settings/setting.ts';
-import { defineConverter } from './converter.ts';
-
-const decoder = new TextDecoder('utf-8', { fatal: true });
-const encoder = new TextEncoder();
+import { DataError } from '../data/data-error.ts';
+import { parseJson, parseJsonBytes } from '../data/json.ts';
+import { ValueBudget } from '../data/limits.ts';
+import { stringifyJson } from '../data/payload.ts';
+import { type Data, isPlainObject } from '../data/schema.ts';
+import { choice, flag, optional, text, whole } from '../settings/setting.ts';
+import { defineConverter, NO_REGISTRY_CONFIGS } from './converter.ts';
+import { envelopeSchemaText, readEnvelopeSchema } from './json-envelope.ts';
+import { SchemaCache } from './schema-cache.ts';
 
 export const jsonConverter = defineConverter({
   name: 'json',
-  doc: 'JSON, with the schema in an envelope or without',
+  doc: 'JSON, with or without a schema in an envelope',
   classes: ['org.apache.kafka.connect.json.JsonConverter'],
   settings: {
     'schemas.enable': optional(
       flag(
-        "whether there is Connect's envelope of schema and payload; without it true for Kafka Connect's class name, and false for json",
+        'whether records have an envelope of schema and payload. The default is true for the Java class name, and false for json',
       ),
     ),
-    'schemas.cache.size': whole('schemas that are remembered', { default: 1000, min: 1 }),
-    'decimal.format': choice('decimals as bytes in base64, or as numbers', ['BASE64', 'NUMERIC'], {
+    'schema.content': optional(
+      text(
+        'with schemas.enable: the schema of all records that are read, which then have no envelope (KIP-1054)',
+      ),
+    ),
+    'schemas.cache.size': whole('the maximum number of cached schemas', { default: 1000, min: 1 }),
+    'decimal.format': choice('whether decimals are written in base64 or as numbers', ['BASE64', 'NUMERIC'], {
       default: 'BASE64',
     }),
-    'replace.null.with.default': flag('whether null stands for the default that the schema has', {
-      default: true,
-    }),
+    'replace.null.with.default': flag("whether null is replaced by the schema's default", { default: true }),
+  },
+  ignoredConfigs: NO_REGISTRY_CONFIGS,
+  check({ 'schema.content': content, 'schemas.enable': enabled }) {
+    if (content === undefined) return [];
+    if (enabled === false) return ['"schema.content" requires "schemas.enable" to be true.'];
+    try {
+      readEnvelopeSchema(parseJson(content));
+      return [];
+    } catch (error) {
+      return [`"schema.content" is not a valid schema. ${(error as Error).message}`];
+    }
   },
   open(settings, { byClass, part }) {
-    const envelope = settings['schemas.enable'] ?? byClass;
+    const { 'schema.content': content, 'replace.null.with.default': replaceNull } = settings;
+    const fixedSchema = content === undefined ? undefined : readEnvelopeSchema(parseJson(content));
+    const envelope = settings['schemas.enable'] ?? (byClass || fixedSchema !== undefined);
     const style = {
       plainDecimals: settings['decimal.format'] === 'NUMERIC',
-      replaceNull: settings['replace.null.with.default'],
+      replaceNull,
+      jsonAsText: envelope,
     };
     const schemas = new SchemaCache(settings['schemas.cache.size']);
+    const unwrap = (json: unknown): Data => {
+      if (fixedSchema !== undefined) return { schema: fixedSchema, value: json };
+      const { schema, payload } = envelopeOf(json, part);
+      return {
+        schema:
+          schema === null ? undefined : schemas.get(JSON.stringify(schema), () => readEnvelopeSchema(schema)),
+        value: payload,
+      };
+    };
     return {
       read(bytes): Data {
-        const value = parseJson(decoder.decode(bytes));
-        if (!envelope) return { schema: undefined, value };
-        const { schema, payload } = envelopeOf(value, part);
-        const known = schema === null ? undefined : schemas.sameAs(schema);
-        return { schema: known, value: fromPayload(known, payload, settings['replace.null.with.default']) };
+        const json = parseJsonBytes(bytes);
+        if (!envelope) return { schema: undefined, value: json };
+        const { schema, value } = unwrap(json);
+        return { schema, value: fromPayload(schema, value, replaceNull, new ValueBudget(bytes.length)) };
       },
       write({ schema, value }) {
         if (schema === undefined && value === null) return null;
-        const payload = toPayload(schema, value, style);
-        return encoder.encode(JSON.stringify(envelope ? { schema: schema ?? null, payload } : payload));
+        const payload = stringifyJson(value, schema, style);
+        if (!envelope) return Buffer.from(payload);
+        return Buffer.from(
+          `{"schema":${schema === undefined ? 'null' : envelopeSchemaText(schema)},"payload":${payload}}`,
+        );
       },
     };
   },
 });
 
-function envelopeOf(
-  value: unknown,
-  part: string,
-): { readonly schema: DataSchema | null; readonly payload: unknown } {
-  if (typeof value === 'object' && value !== null && 'schema' in value && 'payload' in value)
-    return value as { schema: DataSchema | null; payload: unknown };
-  throw new Error(
-    `with schemas.enable it has to be an object of "schema" and "payload", and this is not; set "${part}.converter.schemas.enable" to false for plain JSON`,
+function envelopeOf(json: unknown, part: string): Readonly<Record<string, unknown>> {
+  if (isPlainObject(json) && Object.keys(json).sort().join() === 'payload,schema') return json;
+  throw new DataError(
+    `With schemas.enable, a record must have exactly the fields "schema" and "payload". For plain JSON, set "${part}.converter.schemas.enable" to false.`,
   );
-}
-
-/** Records bring their schema along: equal ones become one object, so that what follows from it is worked out once. */
-class SchemaCache {
-  readonly #most: number;
-  readonly #known = new Map<string, DataSchema>();
-
-  constructor(most: number) {
-    this.#most = most;
-  }
-
-  sameAs(schema: DataSchema): DataSchema {
-    const text = JSON.stringify(schema);
-    const known = this.#known.get(text);
-    if (known !== undefined) return known;
-    if (this.#known.size >= this.#most) this.#known.clear();
-    this.#known.set(text, schema);
-    return schema;
-  }
 }

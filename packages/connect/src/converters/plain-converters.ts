@@ -1,37 +1,81 @@
-// Converters of single values: text, bytes, and numbers as Kafka's own serializers write them.
+// Converters for a single value: a string, bytes, or a number in the format of Kafka's serializers.
+//
+// Invariants: text that the encoding cannot represent, and numbers outside the type's range, are rejected.
 
-import { digitsOf, shortestFloat32, fromBigInt } from '../data/exact-number.ts';
+import { conform } from '../data/conform.ts';
+import { DataError, describeValue, mismatch } from '../data/data-error.ts';
+import { fromBigInt, shortestFloat32, toBigInt } from '../data/exact-number.ts';
 import type { DataSchema } from '../data/schema.ts';
+import { decodeUtf8, encodeUtf8 } from '../data/utf8.ts';
 import { valueText } from '../data/value-text.ts';
-import { type ConverterDefinition, defineConverter } from './converter.ts';
-
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-const encoder = new TextEncoder();
+import { choice } from '../settings/setting.ts';
+import {
+  type ConverterDefinition,
+  defineConverter,
+  NO_ENVELOPE_CONFIGS,
+  NO_REGISTRY_CONFIGS,
+} from './converter.ts';
 
 const STRING: DataSchema = { type: 'string', optional: true };
 const BYTES: DataSchema = { type: 'bytes', optional: true };
+const ignoredConfigs = { ...NO_REGISTRY_CONFIGS, ...NO_ENVELOPE_CONFIGS };
 
-const text = defineConverter({
+interface Charset {
+  decode(bytes: Uint8Array): string;
+  encode(text: string): Uint8Array;
+}
+
+/** A charset whose bytes are the first `size` code points. */
+function singleByte(name: string, size: number): Charset {
+  const checked = (text: string): string => {
+    for (let index = 0; index < text.length; index++)
+      if (text.charCodeAt(index) >= size)
+        throw new DataError(`The text ${describeValue(text)} is not ${name}.`);
+    return text;
+  };
+  return {
+    decode: (bytes) => checked(Buffer.from(bytes).toString('latin1')),
+    encode: (text) => Buffer.from(checked(text), 'latin1'),
+  };
+}
+
+const CHARSETS = {
+  'UTF-8': { decode: decodeUtf8, encode: encodeUtf8 },
+  'ISO-8859-1': singleByte('ISO-8859-1', 256),
+  'US-ASCII': singleByte('US-ASCII', 128),
+} satisfies Record<string, Charset>;
+
+const stringConverter = defineConverter({
   name: 'string',
-  doc: 'text in UTF-8',
+  doc: 'text',
   classes: ['org.apache.kafka.connect.storage.StringConverter'],
-  settings: {},
-  open: () => ({
-    read: (bytes) => ({ schema: STRING, value: decoder.decode(bytes) }),
-    write: ({ schema, value }) => (value === null ? null : encoder.encode(valueText(value, schema))),
-  }),
+  settings: {
+    'converter.encoding': choice('the character encoding', ['UTF-8', 'ISO-8859-1', 'US-ASCII'], {
+      default: 'UTF-8',
+      others: { UTF8: 'UTF-8', utf8: 'UTF-8' },
+    }),
+  },
+  ignoredConfigs,
+  open({ 'converter.encoding': encoding }) {
+    const charset: Charset = CHARSETS[encoding];
+    return {
+      read: (bytes) => ({ schema: STRING, value: charset.decode(bytes) }),
+      write: ({ schema, value }) => (value === null ? null : charset.encode(valueText(value, schema))),
+    };
+  },
 });
 
-const bytes = defineConverter({
+const bytesConverter = defineConverter({
   name: 'bytes',
-  doc: 'bytes as they are',
+  doc: 'bytes, unchanged',
   classes: ['org.apache.kafka.connect.converters.ByteArrayConverter'],
   settings: {},
+  ignoredConfigs,
   open: () => ({
     read: (value) => ({ schema: BYTES, value }),
     write({ value }) {
       if (value === null || value instanceof Uint8Array) return value;
-      throw new TypeError(`it has to be bytes, and is ${typeof value}`);
+      throw mismatch('bytes', value);
     },
   }),
 });
@@ -41,10 +85,10 @@ interface FixedSize {
   readonly type: DataSchema['type'];
   readonly size: number;
   readonly read: (view: DataView) => unknown;
-  readonly write: (view: DataView, value: number | bigint) => void;
+  readonly write: (view: DataView, value: unknown) => void;
 }
 
-const FIXED: readonly FixedSize[] = [
+const FIXED_SIZE: readonly FixedSize[] = [
   {
     name: 'short',
     type: 'int16',
@@ -64,7 +108,7 @@ const FIXED: readonly FixedSize[] = [
     type: 'int64',
     size: 8,
     read: (view) => fromBigInt(view.getBigInt64(0)),
-    write: (view, value) => view.setBigInt64(0, BigInt(value)),
+    write: (view, value) => view.setBigInt64(0, toBigInt(value)),
   },
   {
     name: 'float',
@@ -84,35 +128,39 @@ const FIXED: readonly FixedSize[] = [
     name: 'boolean',
     type: 'boolean',
     size: 1,
-    read: (view) => view.getInt8(0) !== 0,
+    read(view) {
+      if (view.getUint8(0) > 1) throw mismatch('the byte 0 or 1', view.getUint8(0));
+      return view.getUint8(0) === 1;
+    },
     write: (view, value) => view.setInt8(0, Number(value)),
   },
 ];
 
-function fixed({ name, type, size, read, write }: FixedSize): ConverterDefinition {
+function fixedSizeConverter({ name, type, size, read, write }: FixedSize): ConverterDefinition {
   const schema: DataSchema = { type, optional: true };
   return defineConverter({
     name,
     doc: `${type} in ${size} ${size === 1 ? 'byte' : 'bytes'}`,
     classes: [`org.apache.kafka.connect.converters.${name[0]!.toUpperCase()}${name.slice(1)}Converter`],
     settings: {},
+    ignoredConfigs,
     open: () => ({
       read(bytes) {
-        if (bytes.length !== size)
-          throw new TypeError(`it has ${bytes.length} bytes, and ${type} has ${size}`);
+        if (bytes.length !== size) throw mismatch(`${size} bytes of ${type}`, bytes);
         return { schema, value: read(new DataView(bytes.buffer, bytes.byteOffset, size)) };
       },
       write({ value }) {
         if (value === null) return null;
-        if ((type === 'boolean') !== (typeof value === 'boolean'))
-          throw new TypeError(`it has to be ${type}, and is ${typeof value}`);
-        const written = new Uint8Array(size);
-        const view = new DataView(written.buffer);
-        write(view, type === 'int64' ? BigInt(digitsOf(value)) : Number(value));
-        return written;
+        const bytes = new Uint8Array(size);
+        write(new DataView(bytes.buffer), conform(schema, value));
+        return bytes;
       },
     }),
   });
 }
 
-export const PLAIN_CONVERTERS: readonly ConverterDefinition[] = [text, bytes, ...FIXED.map(fixed)];
+export const PLAIN_CONVERTERS: readonly ConverterDefinition[] = [
+  stringConverter,
+  bytesConverter,
+  ...FIXED_SIZE.map(fixedSizeConverter),
+];

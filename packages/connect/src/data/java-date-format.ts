@@ -1,6 +1,9 @@
-// Points in time as text by the patterns of Java's SimpleDateFormat, which Kafka Connect's settings have: English names, in UTC.
+// Formats and parses times with the patterns of Java's SimpleDateFormat, in UTC and the US locale. Unlike
+// Java, it uses the Gregorian calendar before 1582 too.
 //
-//     yyyy-MM-dd'T'HH:mm:ss.SSSXXX        letters mean parts of the time, text in quotes stands for itself
+//     yyyy-MM-dd'T'HH:mm:ss.SSSXXX        letters are fields, and quoted text is literal
+
+import { DataError, describeValue, mismatch } from './data-error.ts';
 
 interface Letter {
   /** `count`: how often it stands there. */
@@ -23,6 +26,8 @@ interface Parts {
   half: number;
   /** Minutes that the text is ahead of UTC. */
   ahead: number;
+  /** Set if the pattern has a week year or a week. */
+  weekBased?: boolean;
 }
 
 const MONTHS = Array.from({ length: 12 }, (_, month) => nameOf('month', Date.UTC(2000, month, 1)));
@@ -71,9 +76,18 @@ const month: Letter = {
   read(text, into) {
     const named = MONTHS.findIndex((name) => name.toLowerCase().startsWith(text.toLowerCase()));
     into.month = /^\d/.test(text) ? Number(text) - 1 : named;
-    if (into.month < 0) throw new TypeError(`"${text}" is no month`);
+    if (into.month < 0) throw mismatch('the name of a month', text);
   },
 };
+
+/** In the US locale, a week ends on Saturday and belongs to that day's year. */
+function endOfWeek(time: Date): Date {
+  return new Date(time.getTime() + (6 - time.getUTCDay()) * DAY_MS);
+}
+
+function dayOfYear(time: Date): number {
+  return Math.round((time.getTime() - new Date(time).setUTCMonth(0, 1)) / DAY_MS) + 1;
+}
 
 const LETTERS: Readonly<Record<string, Letter>> = {
   y: year,
@@ -107,18 +121,27 @@ const LETTERS: Readonly<Record<string, Letter>> = {
     (time) => time.getUTCSeconds(),
     (value, into) => (into.second = value),
   ),
-  S: number(
-    (time) => time.getUTCMilliseconds(),
-    (value, into) => (into.ms = value),
+  S: {
+    write: (time, count) => padded(time.getUTCMilliseconds(), count),
+    read(text, into) {
+      // Java would read the microseconds in `12:00:00.123456` as milliseconds, and add two minutes.
+      if (Number(text) > 999) throw mismatch('at most 999 milliseconds', text);
+      into.ms = Number(text);
+    },
+  },
+  Y: {
+    write: (time, count) => year.write(endOfWeek(time), count),
+    read: (_, into) => void (into.weekBased = true),
+  },
+  w: number(
+    (time) => Math.ceil(dayOfYear(endOfWeek(time)) / 7),
+    (_, into) => (into.weekBased = true),
   ),
   u: number(
     (time) => time.getUTCDay() || 7,
     () => {},
   ),
-  D: number(
-    (time) => Math.floor((time.getTime() - Date.UTC(time.getUTCFullYear(), 0, 1)) / DAY_MS) + 1,
-    (value, into) => ([into.month, into.day] = [0, value]),
-  ),
+  D: number(dayOfYear, (value, into) => ([into.month, into.day] = [0, value])),
   E: {
     write: (time, count) => DAYS[time.getUTCDay()]!.slice(0, count < 4 ? 3 : undefined),
     pattern: () => '([A-Za-z]+)',
@@ -174,10 +197,10 @@ export class JavaDateFormat {
       .join('');
   }
 
-  /** What follows the text of the pattern does not matter. @throws TypeError when it is another text */
+  /** Like Java, ignores text after the match. @throws DataError */
   parse(text: string): Date {
     const found = this.#shape.exec(text);
-    if (found === null) throw new TypeError(`"${text}" is no time by the pattern ${this.#pattern}`);
+    if (found === null) throw mismatch(`a time in the format ${this.#pattern}`, text);
     const parts: Parts = {
       year: 1970,
       month: 0,
@@ -191,11 +214,17 @@ export class JavaDateFormat {
     };
     const letters = this.#tokens.filter((token) => typeof token !== 'string');
     for (const [at, { letter }] of letters.entries()) letter.read?.(found[at + 1]!, parts);
+    // Java ignores the month and the day in `YYYY-MM-dd`, and returns the start of the year's first week.
+    if (parts.weekBased === true)
+      throw new DataError(
+        `The format ${this.#pattern} has a week year (Y) or a week (w), which cannot be parsed. Use yyyy for the year.`,
+      );
     const { year, month, day, hour, half, minute, second, ms, ahead } = parts;
     const time = new Date(0);
     // Date.UTC takes years below 100 for those of the last century.
     time.setUTCFullYear(year, month, day);
     time.setUTCHours(hour + half, minute - ahead, second, ms);
+    if (Number.isNaN(time.getTime())) throw new DataError(`The time ${describeValue(text)} is out of range.`);
     return time;
   }
 

@@ -34,6 +34,8 @@ export interface PayloadStyle {
   readonly isoTimes?: boolean;
   /** Writes the schema's default in place of null. Default: false. */
   readonly replaceNull?: boolean;
+  /** Writes values of type `json` as strings that hold JSON text. Default: false. */
+  readonly jsonAsText?: boolean;
 }
 
 export const READABLE: PayloadStyle = { plainDecimals: true, isoTimes: true };
@@ -70,7 +72,7 @@ export function toPayload(schema: DataSchema | undefined, value: unknown, style:
       ]);
     }
     case 'json':
-      return schemalessPayload(value);
+      return style.jsonAsText === true ? stringifyJson(value) : schemalessPayload(value);
     case 'bytes':
       return toBase64(conform(schema, value) as Uint8Array);
     case 'float':

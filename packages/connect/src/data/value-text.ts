@@ -1,36 +1,46 @@
-// Single values as text, as Kafka Connect writes them: numbers as Java does, times as short as they can be, bytes as base64.
+// Formats a value as text for the string converter, headers and Cast. Scalars follow Kafka Connect's `Values`
+// class: floats as Java prints them, and bytes in base64. Arrays, maps and structs are JSON.
+//
+// Invariants: the text identifies the value. Kafka prints only the time of day for a timestamp before
+// 1970-01-02; this module does not.
 
-import { ExactNumber, shortestFloat32 } from './exact-number.ts';
-import { DATE, type DataSchema, TIME } from './schema.ts';
-import { READABLE, toPayload } from './payload.ts';
+import { ExactNumber, exactDouble, isIntegerLiteral, shortestFloat32 } from './exact-number.ts';
+import { isTime, temporalText } from './logical-type.ts';
+import { stringifyJson, toBase64 } from './payload.ts';
+import { type DataSchema, TIME, TIMESTAMP } from './schema.ts';
 
-const DAY_MS = 86_400_000;
+const INSTANT: DataSchema = { type: 'int64', name: TIMESTAMP };
 
+/** @throws DataError */
 export function valueText(value: unknown, schema?: DataSchema): string {
-  if (value instanceof Date) return timeText(value, schema?.name);
-  if (value instanceof Uint8Array) return Buffer.from(value).toString('base64');
+  const type = schema?.type === 'json' ? undefined : schema?.type;
+  if (schema !== undefined && isTime(schema)) return timeText(value, schema);
+  if (value instanceof Date) return timeText(value, INSTANT);
+  if (value instanceof Uint8Array) return toBase64(value);
   if (typeof value === 'number') {
-    const single = schema?.type === 'float';
-    const whole = schema === undefined ? Number.isSafeInteger(value) : !single && schema.type !== 'double';
-    return whole ? String(value) : javaFloat(single ? shortestFloat32(value) : value);
+    if (type === 'float') return javaFloat(shortestFloat32(value));
+    return type === 'double' || !Number.isSafeInteger(value) ? javaFloat(value) : String(value);
   }
-  if (typeof value === 'string' || typeof value === 'boolean') return String(value);
-  if (value instanceof ExactNumber) return value.digits;
-  return JSON.stringify(toPayload(schema, value, READABLE));
+  if (value instanceof ExactNumber) {
+    const double = type === undefined && !isIntegerLiteral(value) ? exactDouble(value) : undefined;
+    return double === undefined ? value.digits : javaFloat(double);
+  }
+  if (typeof value === 'string' || typeof value === 'boolean' || typeof value === 'bigint')
+    return String(value);
+  return stringifyJson(value, schema);
 }
 
-function timeText(value: Date, kind: string | undefined): string {
-  const text = value.toISOString();
-  if (kind === TIME || value.getTime() < DAY_MS) return text.slice(11);
-  return kind === DATE || value.getTime() % DAY_MS === 0 ? text.slice(0, 10) : text;
+function timeText(value: unknown, schema: DataSchema): string {
+  const text = temporalText(schema, value);
+  return schema.name === TIME ? `${text}Z` : text.replace('T00:00:00.000Z', '');
 }
 
-/** As Double.toString: always with a point, and with an exponent below 0.001 and from 10,000,000 on. */
+/** Like Double.toString: always a fraction, and an exponent below 0.001 and from 10,000,000. */
 function javaFloat(value: number): string {
   if (!Number.isFinite(value)) return String(value);
   if (value === 0) return Object.is(value, -0) ? '-0.0' : '0.0';
-  const size = Math.abs(value);
-  const scientific = size < 0.001 || size >= 10_000_000;
-  const [digits = '', power] = (scientific ? value.toExponential() : String(value)).split('e');
-  return `${digits.includes('.') ? digits : `${digits}.0`}${power === undefined ? '' : `E${Number(power)}`}`;
+  const magnitude = Math.abs(value);
+  const scientific = magnitude < 0.001 || magnitude >= 10_000_000;
+  const [digits = '', exponent] = (scientific ? value.toExponential() : String(value)).split('e');
+  return `${digits.includes('.') ? digits : `${digits}.0`}${exponent === undefined ? '' : `E${Number(exponent)}`}`;
 }

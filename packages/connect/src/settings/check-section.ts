@@ -1,31 +1,71 @@
-// Settings that begin alike, such as those of one transform: `transforms.route.regex`. Messages name them as they stand in the file.
+// Checks the configs of one converter, transform or predicate, such as `transforms.route.*`.
+//
+// Invariants: an unknown config is rejected even if the connector tolerates unknown configs of its own, because
+// ignoring it could change what is stored. Messages use the full config names.
 
 import { checkSettings, type CheckOptions, type GivenSettings } from './check-settings.ts';
 import type { Settings, SettingsOf } from './setting.ts';
 
-/** What `checkSettings` does, for names behind `prefix`; `check` comes after it, when nothing was wrong so far. */
+export interface Section<S extends Settings = Settings> {
+  readonly settings: S;
+  /** Other names of configs, such as deprecated ones, and the names that they stand for. */
+  readonly aliases?: Readonly<Record<string, string>>;
+  /** Configs that cannot change the result, with the reason. A name that ends in a dot is a prefix. */
+  readonly ignoredConfigs?: Readonly<Record<string, string>>;
+  /** Validates combinations of configs. Runs only if each config is valid by itself. */
+  check?(settings: SettingsOf<S>): readonly string[];
+}
+
+/** Returns the values of the configs that start with `prefix`, and appends validation errors to `problems`. */
 export function checkSection<S extends Settings>(
   prefix: string,
-  section: { readonly settings: S; check?(settings: SettingsOf<S>): readonly string[] },
+  section: Section<S>,
   given: GivenSettings,
   options: CheckOptions,
   problems: string[],
 ): SettingsOf<S> {
-  const { settings } = section;
-  const whole = (name: string): string => `${prefix}${name}`;
+  const { settings, aliases = {}, ignoredConfigs = {} } = section;
+  const fullName = (name: string): string => `${prefix}${name}`;
   const before = problems.length;
+  const own = new Map<string, unknown>();
+  for (const [full, value] of Object.entries(given)) {
+    if (!full.startsWith(prefix)) continue;
+    const name = full.slice(prefix.length);
+    const ignored = Object.entries(ignoredConfigs).find(([key]) =>
+      key.endsWith('.') ? name.startsWith(key) : name === key,
+    );
+    const target = fullName(Object.hasOwn(aliases, name) ? aliases[name]! : name);
+    if (ignored !== undefined && !Object.hasOwn(settings, name))
+      reportIgnored(full, ignored[1], options, problems);
+    else if (own.has(target) && own.get(target) !== value)
+      problems.push(
+        `${options.of}: "${target}" is also set under another name, with a different value. Remove one.`,
+      );
+    else own.set(target, value);
+  }
   const values = checkSettings(
-    Object.fromEntries(Object.entries(settings).map(([name, setting]) => [whole(name), setting])),
-    Object.fromEntries(Object.entries(given).filter(([name]) => name.startsWith(prefix))),
-    options,
+    Object.fromEntries(Object.entries(settings).map(([name, setting]) => [fullName(name), setting])),
+    Object.fromEntries(own),
+    { ...options, passOver: undefined },
     problems,
   );
-  const own = Object.fromEntries(
-    Object.keys(settings).map((name) => [name, values[whole(name)]]),
+  const result = Object.fromEntries(
+    Object.keys(settings).map((name) => [name, values[fullName(name)]]),
   ) as SettingsOf<S>;
-  const inFile = (problem: string): string =>
-    problem.replaceAll(/"([^"]+)"/g, (all, name: string) => (name in settings ? `"${whole(name)}"` : all));
+  const withFullNames = (problem: string): string =>
+    problem.replaceAll(/"([^"]+)"/g, (all, name: string) =>
+      Object.hasOwn(settings, name) ? `"${fullName(name)}"` : all,
+    );
   if (problems.length === before)
-    problems.push(...(section.check?.(own) ?? []).map((problem) => `${options.of}: ${inFile(problem)}`));
-  return own;
+    problems.push(
+      ...(section.check?.(result) ?? []).map((problem) => `${options.of}: ${withFullNames(problem)}`),
+    );
+  return result;
+}
+
+/** Reports a config that has no effect: as a warning if the connector allows that, else as an error. */
+export function reportIgnored(name: string, reason: string, options: CheckOptions, problems: string[]): void {
+  const message = `"${name}" has no effect: ${reason}.`;
+  if (options.passOver === undefined) problems.push(`${options.of}: ${message} Remove it.`);
+  else options.passOver(message);
 }

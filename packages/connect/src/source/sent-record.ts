@@ -1,13 +1,17 @@
-// What a source sends, as a record for a topic: through the transforms, then through the converters. Without a converter text is UTF-8, bytes are as they are,
-// and everything else is JSON.
+// Turns a source's record into a Kafka record: applies the transforms, then the converters. Without a
+// converter, text is UTF-8, bytes are unchanged, and everything else is JSON.
+//
+// Invariants: transforms and converters see values in the model's representation, whatever equivalent the source
+// sent. A fault of the record is a DataError.
 
 import type { HeadersToSend, HeaderValue } from '@moldau/client';
 import type { SourceRecord } from '../connector.ts';
 import type { Converter } from '../converters/converter.ts';
-import type { Data } from '../data/schema.ts';
+import { conform } from '../data/conform.ts';
+import { stringifyJson } from '../data/payload.ts';
+import type { Data, DataSchema } from '../data/schema.ts';
+import { encodeUtf8 } from '../data/utf8.ts';
 import type { Conversion } from '../plan-conversion.ts';
-
-const encoder = new TextEncoder();
 
 export interface SentRecord {
   readonly topic: string;
@@ -19,15 +23,15 @@ export interface SentRecord {
   };
 }
 
-/** undefined: a transform has dropped it. `topic`: where it goes, unless a transform says otherwise. */
+/** Returns undefined if a transform drops the record. A transform can also change `topic`. */
 export async function sentRecord(
   given: SourceRecord,
   topic: string,
   conversion: Conversion,
 ): Promise<SentRecord | undefined> {
   const { headers, timestamp } = given;
-  const key = { schema: given.keySchema, value: given.key ?? null };
-  const value = { schema: given.valueSchema, value: given.value ?? null };
+  const key = dataOf(given.keySchema, given.key);
+  const value = dataOf(given.valueSchema, given.value);
   const { transform } = conversion;
   const made =
     transform === undefined
@@ -53,15 +57,22 @@ export async function sentRecord(
   };
 }
 
+/** A null is a tombstone even if the schema is not optional. */
+function dataOf(schema: DataSchema | undefined, value: unknown): Data {
+  if (value !== null && value !== undefined)
+    return { schema: schema?.type === 'json' ? undefined : schema, value: conform(schema, value) };
+  return { schema: schema?.optional === true ? schema : undefined, value: null };
+}
+
 function written(
   converter: Converter | undefined,
   data: Data,
   topic: string,
 ): Uint8Array | null | Promise<Uint8Array | null> {
   if (converter !== undefined) return converter.write(data, topic);
-  const { value } = data;
+  const { schema, value } = data;
   if (value === null || value instanceof Uint8Array) return value;
-  return encoder.encode(typeof value === 'string' ? value : JSON.stringify(value));
+  return encodeUtf8(typeof value === 'string' ? value : stringifyJson(value, schema));
 }
 
 function pairsOf(headers: HeadersToSend): readonly (readonly [string, HeaderValue])[] {

@@ -1,56 +1,64 @@
-// A value as one of another type, by Java's rules: numbers that are too large lose their upper bits, and text has to be a number of that type.
+// Casts a scalar to another type by Java's rules: an integer drops the fraction, and a float is rounded.
+//
+// Invariants: a number outside the range of the target type is rejected. Java would keep its low bits, clamp
+// it, or make it infinite.
 
-import { ExactNumber, shortestFloat32, fromBigInt } from '../data/exact-number.ts';
+import { integerOf } from '../data/conform.ts';
+import { DataError, describeValue, mismatch } from '../data/data-error.ts';
+import { decimalParts, isNumeric, type Numeric, shortestFloat32 } from '../data/exact-number.ts';
+import { isTime, temporalCount } from '../data/logical-type.ts';
 import { toPayload } from '../data/payload.ts';
 import type { DataSchema, SchemaType } from '../data/schema.ts';
 import { valueText } from '../data/value-text.ts';
 
 export type CastType = Exclude<SchemaType, 'bytes' | 'array' | 'map' | 'struct' | 'json'>;
 
-const BITS = { int8: 8, int16: 16, int32: 32, int64: 64 } as const;
-const FLOAT = /^\s*[+-]?(?:(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?|NaN|Infinity)[fFdD]?\s*$/;
+const INTEGER = /^[+-]?\d{1,100}$/;
+const FLOAT = /^[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?[fFdD]?|NaN|Infinity)$/;
 
-/** `schema`: of the value. @throws TypeError when it cannot be */
+/** @param schema the value's schema @throws DataError */
 export function castValue(value: unknown, schema: DataSchema | undefined, to: CastType): unknown {
   if (value === null || value === undefined) return null;
-  const single = typeof value !== 'object' || value instanceof ExactNumber;
-  if (to === 'string' && (single || value instanceof Uint8Array || value instanceof Date))
-    return valueText(value, schema);
-  const plain = value instanceof Date && schema !== undefined ? toPayload(schema, value) : value;
-  if (typeof plain === 'string') return ofText(plain, to);
-  if (typeof plain === 'boolean') return to === 'boolean' ? plain : Number(plain);
-  if (typeof plain === 'number' || plain instanceof ExactNumber) return ofNumber(plain, schema, to);
-  throw new TypeError(`${schema?.type ?? typeof value} cannot be cast to ${to}`);
+  const result = castScalar(value, schema, to);
+  // Without a schema, only the text `10.0` records that a whole number is a float.
+  const schemaless = schema === undefined && (to === 'float' || to === 'double') && Number.isFinite(result);
+  return schemaless ? toPayload({ type: to }, result) : result;
 }
 
-function ofText(text: string, to: CastType): unknown {
+function castScalar(value: unknown, schema: DataSchema | undefined, to: CastType): unknown {
+  const scalar =
+    typeof value !== 'object' || isNumeric(value) || value instanceof Uint8Array || value instanceof Date;
+  if (scalar && to === 'string') return valueText(value, schema);
+  if (schema !== undefined && isTime(schema)) return castNumber(temporalCount(schema, value), to);
+  if (typeof value === 'string') return castText(value, to);
+  if (typeof value === 'boolean') return castNumber(Number(value), to);
+  if (isNumeric(value)) return castNumber(schema?.type === 'float' ? Math.fround(Number(value)) : value, to);
+  throw new DataError(`Cannot cast ${describeValue(value)} to ${to}.`);
+}
+
+function castText(text: string, to: CastType): unknown {
   if (to === 'boolean') return text.toLowerCase() === 'true';
-  if (to in BITS) {
-    const value = /^[+-]?\d+$/.test(text) ? BigInt(text.replace(/^\+/, '')) : undefined;
-    if (value !== undefined && BigInt.asIntN(BITS[to as keyof typeof BITS], value) === value)
-      return fromBigInt(value);
-  } else if (FLOAT.test(text)) {
-    const value = Number.parseFloat(text);
-    return to === 'float' ? shortestFloat32(value) : value;
+  if (to !== 'float' && to !== 'double') {
+    if (!INTEGER.test(text)) throw mismatch(`the text of an ${to}`, text);
+    return castNumber(BigInt(text), to);
   }
-  throw new TypeError(`"${text}" is no ${to}`);
+  if (!FLOAT.test(text.trim())) throw mismatch('the text of a number', text);
+  return castFloat(Number.parseFloat(text), to, /\d/.test(text), text);
 }
 
-function ofNumber(value: number | ExactNumber, schema: DataSchema | undefined, to: CastType): unknown {
-  if (to === 'double') return schema?.type === 'float' ? Math.fround(Number(value)) : Number(value);
-  if (to === 'float') return shortestFloat32(Number(value));
-  if (to === 'boolean') return Math.trunc(Number(value)) !== 0;
-  const bits = BITS[to as keyof typeof BITS];
-  if (value instanceof ExactNumber)
-    return fromBigInt(BigInt.asIntN(bits, BigInt(value.digits.replace(/\..*/, ''))));
-  const floating = schema === undefined ? !Number.isSafeInteger(value) : /float|double/.test(schema.type);
-  return fromBigInt(BigInt.asIntN(bits, floating ? saturated(value, Math.max(bits, 32)) : BigInt(value)));
+function castNumber(value: Numeric, to: CastType): unknown {
+  const finite = typeof value !== 'number' || Number.isFinite(value);
+  if (to === 'float' || to === 'double') return castFloat(Number(value), to, finite, value);
+  if (to === 'boolean') return Math.abs(Number(value)) >= 1;
+  if (!finite) throw new DataError(`Cannot cast ${describeValue(value)} to ${to}.`);
+  if (typeof value === 'number') return integerOf(to as 'int64', BigInt(Math.trunc(value)));
+  const { unscaled, scale } = decimalParts(value);
+  return integerOf(to as 'int64', scale > 0 ? unscaled / 10n ** BigInt(scale) : value);
 }
 
-/** The nearest whole number of so many bits, towards 0. */
-function saturated(value: number, bits: number): bigint {
-  if (Number.isNaN(value)) return 0n;
-  const most = 2n ** BigInt(bits - 1);
-  if (value >= Number(most)) return most - 1n;
-  return value < -Number(most) ? -most : BigInt(Math.trunc(value));
+function castFloat(number: number, to: 'float' | 'double', finite: boolean, original: unknown): number {
+  const result = to === 'float' ? shortestFloat32(number) : number;
+  if (finite && !Number.isFinite(result))
+    throw new DataError(`The number ${describeValue(original)} is outside the range of ${to}.`);
+  return result;
 }

@@ -1,33 +1,33 @@
-// ExtractField: one field in place of the object that has it.
+// ExtractField: replaces a struct with one of its fields.
 
 import { fieldPath } from '../data/field-path.ts';
-import { type Data, withoutField } from '../data/schema.ts';
+import { type Data, getField } from '../data/schema.ts';
 import { choice, text } from '../settings/setting.ts';
-import { definePartTransform, fieldsOf, fieldSchema, NULL_TO_DEFAULT, orDefault } from './transform.ts';
+import { definePartTransform, NULL_TO_DEFAULT, orDefault, requireField, requireStruct } from './transform.ts';
 
 export const extractField = definePartTransform({
   name: 'ExtractField',
-  doc: 'puts one field in place of the object',
+  doc: 'replaces a struct with one of its fields',
   settings: {
-    field: text('which field'),
-    'field.syntax.version': choice('V2: the field may be a path such as buyer.city', ['V1', 'V2'], {
+    field: text('the field'),
+    'field.syntax.version': choice('with V2, the field can be a path such as buyer.city', ['V1', 'V2'], {
       default: 'V1',
     }),
     ...NULL_TO_DEFAULT,
   },
   check: ({ field, 'field.syntax.version': syntax }) =>
-    fieldPath(field, syntax) === undefined ? ['"field": a backtick in it has no end.'] : [],
+    fieldPath(field, syntax) === undefined ? ['"field" has a backtick that is not closed.'] : [],
   open({ field, 'field.syntax.version': syntax, 'replace.null.with.default': defaults }) {
     const path = fieldPath(field, syntax)!;
-    return (data) => path.reduce<Data>((at, name) => step(at, name, defaults, field), data);
+    return (data) => path.reduce((parent, name) => extract(parent, name, defaults), data);
   },
 });
 
-function step({ schema, value }: Data, name: string, defaults: boolean, whole: string): Data {
-  const found = fieldSchema(schema, name);
-  if (schema !== undefined && found === undefined) throw new TypeError(`it has no field "${whole}"`);
+/** Returns a field with its schema. A `json` field is returned as schemaless data. @throws DataError */
+export function extract(parent: Data, name: string, defaults: boolean): Data {
+  const schema = requireField(parent.schema, name);
   return {
-    schema: found && withoutField(found),
-    value: value === null ? null : orDefault(fieldsOf({ schema, value })[name], found, defaults),
+    schema: schema?.type === 'json' ? undefined : schema,
+    value: parent.value === null ? null : orDefault(getField(requireStruct(parent), name), schema, defaults),
   };
 }

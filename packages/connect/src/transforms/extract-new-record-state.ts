@@ -1,135 +1,166 @@
-// ExtractNewRecordState: Debezium's, which most sinks behind its databases have. The row after a change, in place of the change:
+// Debezium's ExtractNewRecordState: replaces a change event with the row after the change.
 //
 //     { op: 'u', before: { id: 1, … }, after: { id: 1, … }, source: { table: … } }  ->  { id: 1, … }
 //
-// A row that was deleted comes twice: as a change without `after`, then as null. One of both has to be left, or none. Debezium wants schemas; here changes without one are known by their fields.
+// Debezium sends two records for a deleted row: an event without `after`, and a tombstone. The defaults are
+// those of Debezium 2.x, which drops both. Unlike Debezium, this also accepts events without a schema.
 
-import { type Data, withoutField } from '../data/schema.ts';
-import { anyText, choice, flag, list, optional, type SettingsOf } from '../settings/setting.ts';
-import { extractField } from './extract-field.ts';
-import { insertField } from './insert-field.ts';
+import type { HeaderValue } from '@moldau/client';
+import { isFieldHolder } from '../data/conform.ts';
+import { mismatch } from '../data/data-error.ts';
+import { type Data, type DataSchema, getField, remembered, setField } from '../data/schema.ts';
+import { valueText } from '../data/value-text.ts';
+import { anyText, choice, flag, list, optional, type SettingsOf, text } from '../settings/setting.ts';
+import { extract } from './extract-field.ts';
 import {
+  copyFields,
   type DataRecord,
   defineTransform,
-  type Fields,
   fieldSchema,
-  isObject,
   NULL_TO_DEFAULT,
-  type Transform,
+  withFields,
 } from './transform.ts';
 
 const SETTINGS = {
   'delete.tombstone.handling.mode': optional(
     choice(
-      'what is left of a deleted row: nothing (drop), null, its last fields with __deleted, or both of these',
+      'what a deleted row becomes: nothing (drop), a tombstone, its last state with __deleted (rewrite), or both of these',
       ['drop', 'tombstone', 'rewrite', 'rewrite-with-tombstone'],
     ),
   ),
   'delete.handling.mode': choice(
-    'without that: what is left of the change that deletes it: nothing (drop), null (none), or its last fields',
+    'if that is not set, what a delete event becomes: nothing (drop), a tombstone (none), or the last state with __deleted (rewrite)',
     ['drop', 'none', 'rewrite'],
     { default: 'drop' },
   ),
-  'drop.tombstones': flag('and whether the null behind it is left out', { default: true }),
-  'add.fields': list('what else is known of the change: op, table, source.ts_ms:changed', { default: [] }),
-  'add.fields.prefix': anyText('what stands in front of their names', { default: '__' }),
+  'drop.tombstones': flag('if delete.tombstone.handling.mode is not set, whether tombstones are dropped', {
+    default: true,
+  }),
+  'add.fields': list("the event's metadata to add as fields, such as op,table,source.ts_ms:changed", {
+    default: [],
+  }),
+  'add.fields.prefix': anyText('the prefix of those fields', { default: '__' }),
+  'add.headers': list("the event's metadata to add as headers", { default: [] }),
+  'add.headers.prefix': anyText('the prefix of those headers', { default: '__' }),
+  'route.by.field': optional(text('the field of the row that holds the new topic')),
   ...NULL_TO_DEFAULT,
 };
+
+type Config = SettingsOf<typeof SETTINGS>;
+
+/** A field of the event, and the name of the field or header that it is added as. */
+interface Metadata {
+  readonly name: string;
+  readonly path: readonly string[];
+}
+
+const EVENT_FIELDS = new Set(['op', 'ts_ms', 'ts_us', 'ts_ns']);
+const TRANSACTION_FIELDS = new Set(['id', 'total_order', 'data_collection_order']);
+const DELETED = '__deleted';
 
 export const extractNewRecordState = defineTransform({
   name: 'ExtractNewRecordState',
   className: 'io.debezium.transforms.ExtractNewRecordState',
-  doc: "puts the row after it in place of a change, as Debezium's sources send them",
+  doc: 'replaces a Debezium change event with the row after the change',
   settings: SETTINGS,
   open(settings) {
-    const { deletes, tombstones } = whatIsLeft(settings);
-    const [before, after] = [row('before', settings), row('after', settings)];
-    const [gone, there] = [deleted('true', settings), deleted('false', settings)];
-    const more = withFields(settings);
+    const { deletes, keepTombstones } = deleteHandling(settings);
+    const headers = metadataOf(settings['add.headers'], settings['add.headers.prefix']);
+    const rowOf = rowExtractor(settings, deletes === 'rewrite');
     return (record) => {
-      const { value } = record.value;
-      if (value === null) return tombstones ? record : undefined;
-      if (!isObject(value) || !('op' in value && 'after' in value)) return record;
-      if (value.op === 't') return undefined;
-      if ((value.after ?? null) !== null)
-        return more(deletes === 'rewrite' ? there(after(record)!)! : after(record)!, record);
-      if (deletes === 'drop') return undefined;
-      return deletes === 'rewrite' ? more(gone(before(record)!)!, record) : after(record);
+      const event = record.value;
+      if (event.value === null) {
+        const added = headers.filter(({ path }) => path[0] === 'op').map(({ name }) => [name, 'd'] as const);
+        return keepTombstones ? { ...record, headers: [...record.headers, ...added] } : undefined;
+      }
+      if (
+        !isFieldHolder(event.value) ||
+        !Object.hasOwn(event.value, 'op') ||
+        !Object.hasOwn(event.value, 'after')
+      )
+        return record;
+      const deleted = (getField(event.value, 'after') ?? null) === null;
+      if (getField(event.value, 'op') === 't' || (deleted && deletes === 'drop')) return undefined;
+      const state = deleted ? 'before' : 'after';
+      return {
+        ...record,
+        topic: topicOf(record, state, settings['route.by.field']),
+        value: deleted && deletes === 'none' ? extract(event, 'after', false) : rowOf(event, state),
+        headers: [...record.headers, ...headers.map((header) => headerOf(event, header))],
+      };
     };
   },
 });
 
-interface Left {
-  readonly deletes: 'drop' | 'none' | 'rewrite';
-  readonly tombstones: boolean;
-}
-
-function whatIsLeft(settings: SettingsOf<typeof SETTINGS>): Left {
+function deleteHandling(settings: Config): {
+  readonly deletes: Config['delete.handling.mode'];
+  readonly keepTombstones: boolean;
+} {
   const mode = settings['delete.tombstone.handling.mode'];
   if (mode === undefined)
-    return { deletes: settings['delete.handling.mode'], tombstones: !settings['drop.tombstones'] };
-  if (mode === 'drop') return { deletes: 'drop', tombstones: false };
-  if (mode === 'tombstone') return { deletes: 'none', tombstones: false };
-  return { deletes: 'rewrite', tombstones: mode === 'rewrite-with-tombstone' };
+    return { deletes: settings['delete.handling.mode'], keepTombstones: !settings['drop.tombstones'] };
+  if (mode === 'drop') return { deletes: 'drop', keepTombstones: false };
+  if (mode === 'tombstone') return { deletes: 'none', keepTombstones: false };
+  return { deletes: 'rewrite', keepTombstones: mode === 'rewrite-with-tombstone' };
 }
 
-function row(part: 'before' | 'after', settings: SettingsOf<typeof SETTINGS>): Transform {
-  const defaults = settings['replace.null.with.default'];
-  return extractField.open(
-    { field: part, 'field.syntax.version': 'V1', 'replace.null.with.default': defaults },
-    'value',
-  );
-}
-
-function deleted(value: string, settings: SettingsOf<typeof SETTINGS>): Transform {
-  return insertField.open(
-    {
-      'topic.field': undefined,
-      'partition.field': undefined,
-      'offset.field': undefined,
-      'timestamp.field': undefined,
-      'static.field': '__deleted',
-      'static.value': value,
-      'replace.null.with.default': settings['replace.null.with.default'],
-    },
-    'value',
-  );
-}
-
-/** Adds to a row what is known of its change: `table` is one of its source, `op` its own. */
-function withFields(
-  settings: SettingsOf<typeof SETTINGS>,
-): (row: DataRecord, change: DataRecord) => DataRecord {
-  const added = settings['add.fields'].map((each) => {
-    const [place = '', name = place.replace('.', '_')] = each.split(':');
-    const path = place.includes('.') || OF_CHANGE.has(place) ? place.split('.') : ['source', place];
-    return { name: `${settings['add.fields.prefix']}${name}`, path };
-  });
-  return (record, change) => {
-    const found = added.map(({ name, path }) => [name, path.reduce(fieldOf, change.value)] as const);
-    const { schema, value } = record.value;
-    const fields = found.flatMap(([field, each]) =>
-      each.schema === undefined ? [] : [{ ...each.schema, optional: true, field }],
-    );
+/** Parses entries such as `op`, `table` and `source.ts_ms:changed`. */
+function metadataOf(entries: readonly string[], prefix: string): readonly Metadata[] {
+  return entries.map((entry) => {
+    const [field = '', name = field.replace('.', '_')] = entry.split(':');
+    const parent = TRANSACTION_FIELDS.has(field) ? 'transaction' : 'source';
     return {
-      ...record,
-      value: {
-        schema: schema && { ...schema, optional: false, fields: [...schema.fields!, ...fields] },
-        value: {
-          ...(value as Fields),
-          ...Object.fromEntries(found.map(([name, each]) => [name, each.value])),
-        },
-      },
+      name: `${prefix}${name}`,
+      path: field.includes('.') || EVENT_FIELDS.has(field) ? field.split('.') : [parent, field],
     };
-  };
+  });
 }
 
-const OF_CHANGE = new Set(['op', 'ts_ms', 'ts_us', 'ts_ns']);
+function valueAt(value: unknown, path: readonly string[]): unknown {
+  return path.reduce(
+    (parent, name) => (isFieldHolder(parent) ? (getField(parent, name) ?? null) : null),
+    value,
+  );
+}
 
-function fieldOf({ schema, value }: Data, name: string): Data {
-  const found = fieldSchema(schema, name);
-  return {
-    schema: found && withoutField(found),
-    value: isObject(value) ? (value[name] ?? null) : null,
+function schemaAt(schema: DataSchema | undefined, path: readonly string[]): DataSchema | undefined {
+  return path.reduce(fieldSchema, schema);
+}
+
+function headerOf(event: Data, { name, path }: Metadata): readonly [string, HeaderValue] {
+  const value = valueAt(event.value, path);
+  return [name, value === null ? null : valueText(value, schemaAt(event.schema, path))];
+}
+
+function topicOf({ topic, value }: DataRecord, state: string, field: string | undefined): string {
+  const routed = field === undefined ? topic : valueAt(value.value, [state, field]);
+  if (typeof routed !== 'string') throw mismatch(`a topic name in the field "${field}"`, routed);
+  return routed;
+}
+
+function rowExtractor(
+  settings: Config,
+  markDeleted: boolean,
+): (event: Data, state: 'before' | 'after') => Data {
+  const defaults = settings['replace.null.with.default'];
+  const added = metadataOf(settings['add.fields'], settings['add.fields.prefix']);
+  const rowSchemaOf = (state: string): ((event: DataSchema) => DataSchema) =>
+    remembered((event) => {
+      const row = fieldSchema(event, state)!;
+      const marker = markDeleted ? [{ type: 'string' as const, optional: true, field: DELETED }] : [];
+      const metadata = added.map(({ name, path }) => ({
+        ...(schemaAt(event, path) ?? { type: 'string' as const }),
+        optional: true,
+        field: name,
+      }));
+      return withFields({ ...row, optional: false }, [...row.fields!, ...marker, ...metadata]);
+    });
+  const schemas = { before: rowSchemaOf('before'), after: rowSchemaOf('after') };
+  return (event, state) => {
+    const row = extract(event, state, defaults);
+    const fields = copyFields(row, defaults);
+    if (markDeleted) fields[DELETED] = String(state === 'before');
+    for (const { name, path } of added) setField(fields, name, valueAt(event.value, path));
+    return { schema: row.schema && schemas[state](event.schema!), value: fields };
   };
 }

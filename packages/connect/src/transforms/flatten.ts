@@ -1,65 +1,89 @@
-// Flatten: the fields of objects inside as fields of the outermost one, `buyer.city` for one. Lists stay as they are.
+// Flatten: moves the fields of nested structs to the top level, as `buyer.city`. Arrays are unchanged.
+//
+// Invariants: two fields that would get the same name reject the record. The total length of the new names is
+// bounded, because each repeats the names of its parents.
 
-import { hasDefault } from '../data/conform.ts';
-import { type DataSchema, type FieldSchema, remembered } from '../data/schema.ts';
+import { hasDefault, isFieldHolder } from '../data/conform.ts';
+import { DataError } from '../data/data-error.ts';
+import { checkDepth, ValueBudget } from '../data/limits.ts';
+import {
+  type DataSchema,
+  type FieldSchema,
+  getField,
+  isPlainObject,
+  remembered,
+  setField,
+} from '../data/schema.ts';
 import { anyText } from '../settings/setting.ts';
-import { definePartTransform, type Fields, fieldsOf, isObject, orDefault } from './transform.ts';
+import { definePartTransform, duplicateField, orDefault, requireStruct, withFields } from './transform.ts';
 
 export const flatten = definePartTransform({
   name: 'Flatten',
-  doc: 'makes fields of nested objects fields of the outermost one',
-  settings: { delimiter: anyText('what stands between the names', { default: '.' }) },
+  doc: 'moves the fields of nested structs to the top level',
+  settings: { delimiter: anyText('the text between the names of a struct and its field', { default: '.' }) },
   open({ delimiter }) {
-    const schemaOf = remembered((schema) => {
-      const { default: _, ...bare } = schema;
-      return { ...bare, fields: flatFields(schema, '', delimiter, schema.optional === true, schema.default) };
-    });
+    const schemaOf = remembered((schema) => withFields(schema, flatFields(schema, delimiter)));
     return (data) => {
       const { schema, value } = data;
       if (value === null) return data;
-      const flat: Record<string, unknown> = {};
-      flattenInto(flat, fieldsOf(data), schema, '', delimiter);
-      return { schema: schema && schemaOf(schema), value: flat };
+      const struct = requireStruct(data);
+      return { schema: schema && schemaOf(schema), value: flatValue(struct, schema, delimiter) };
     };
   },
 });
 
-function flattenInto(
-  flat: Record<string, unknown>,
-  fields: Fields,
-  schema: DataSchema | undefined,
-  before: string,
+function flatValue(
+  root: object,
+  rootSchema: DataSchema | undefined,
   delimiter: string,
-): void {
-  const known = schema?.fields?.map((field) => [field.field, field] as const);
-  for (const [name, field] of known ?? Object.keys(fields).map((name) => [name, undefined] as const)) {
-    const value = orDefault(fields[name], field, true);
-    const nested = field === undefined ? isObject(value) : field.type === 'struct' && value !== null;
-    if (nested) flattenInto(flat, value as Fields, field, before + name + delimiter, delimiter);
-    else if (field?.type !== 'struct') flat[before + name] = value;
-  }
+): Record<string, unknown> {
+  const flat: Record<string, unknown> = {};
+  const budget = new ValueBudget();
+  const visit = (
+    struct: object | null,
+    schema: DataSchema | undefined,
+    prefix: string,
+    depth: number,
+  ): void => {
+    checkDepth(depth);
+    const fields =
+      schema?.fields?.map((field) => [field.field, field] as const) ??
+      Object.keys(struct!).map((name) => [name, undefined] as const);
+    for (const [name, field] of fields) {
+      const flatName = prefix + name;
+      budget.reserveText(flatName.length);
+      const value = struct === null ? null : orDefault(getField(struct, name), field, true);
+      if (field === undefined ? isFieldHolder(value) : field.type === 'struct')
+        visit(value as object | null, field, flatName + delimiter, depth + 1);
+      else if (Object.hasOwn(flat, flatName)) throw duplicateField(flatName);
+      else setField(flat, flatName, value);
+    }
+  };
+  visit(root, rootSchema, '', 0);
+  return flat;
 }
 
-/** What is in an optional object is optional, and has the default that the object has for it. */
-function flatFields(
-  schema: DataSchema,
-  before: string,
-  delimiter: string,
-  optional: boolean,
-  defaults: unknown,
-): readonly FieldSchema[] {
-  return schema.fields!.flatMap((field) => {
-    const own = hasDefault(field) ? field.default : (defaults as Fields | undefined)?.[field.field];
-    const mayMiss = optional || field.optional === true;
-    if (field.type === 'map')
-      throw new TypeError(`its field "${before}${field.field}" is a map, which cannot be flattened`);
-    if (field.type === 'struct')
-      return flatFields(field, before + field.field + delimiter, delimiter, mayMiss, own);
-    return {
-      ...field,
-      field: before + field.field,
-      ...(mayMiss ? { optional: true } : {}),
-      ...(own === undefined || own === null ? {} : { default: own }),
-    };
-  });
+/** A field of an optional struct becomes optional, and inherits its part of the struct's default. */
+function flatFields(root: DataSchema, delimiter: string): readonly FieldSchema[] {
+  const budget = new ValueBudget();
+  const visit = (schema: DataSchema, prefix: string, optional: boolean, defaults: unknown): FieldSchema[] =>
+    schema.fields!.flatMap((field) => {
+      const name = prefix + field.field;
+      budget.reserveText(name.length);
+      const fallback = hasDefault(field)
+        ? field.default
+        : isPlainObject(defaults)
+          ? getField(defaults, field.field)
+          : undefined;
+      const nullable = optional || field.optional === true;
+      if (field.type === 'map') throw new DataError('Flatten does not support maps.', { path: [name] });
+      if (field.type === 'struct') return visit(field, name + delimiter, nullable, fallback);
+      return {
+        ...field,
+        field: name,
+        ...(nullable ? { optional: true } : {}),
+        ...(fallback === undefined || fallback === null ? {} : { default: fallback }),
+      };
+    });
+  return visit(root, '', root.optional === true, root.default);
 }

@@ -1,20 +1,26 @@
-// InsertField: what is known of a record, or a text, as fields.
+// InsertField: adds a record's metadata, or a constant, as fields.
 
-import { type DataSchema, remembered, TIMESTAMP } from '../data/schema.ts';
+import { DataError } from '../data/data-error.ts';
+import { type DataSchema, remembered, setField, TIMESTAMP } from '../data/schema.ts';
 import { anyText, optional, text } from '../settings/setting.ts';
-import { type DataRecord, definePartTransform, fieldsOf, NULL_TO_DEFAULT, orDefault } from './transform.ts';
+import {
+  copyFields,
+  type DataRecord,
+  definePartTransform,
+  NULL_TO_DEFAULT,
+  withFields,
+} from './transform.ts';
 
-const ABOUT = '; with ! behind it the schema says that it is always there';
-
-/** What can be inserted, by the setting that names its field. */
-const SOURCES: readonly (readonly [`${string}.field`, DataSchema, (record: DataRecord) => unknown])[] = [
+/** The metadata that can be inserted, by the config that names its field. */
+const METADATA: readonly (readonly [`${string}.field`, DataSchema, (record: DataRecord) => unknown])[] = [
   ['topic.field', { type: 'string' }, (record) => record.topic],
   ['partition.field', { type: 'int32' }, (record) => record.partition],
   [
     'offset.field',
     { type: 'int64' },
     ({ offset }) => {
-      if (offset === undefined) throw new TypeError('it has no offset yet ("offset.field" is for sinks)');
+      if (offset === undefined)
+        throw new DataError('A source record has no offset. Use "offset.field" only in sinks.');
       return offset;
     },
   ],
@@ -23,51 +29,58 @@ const SOURCES: readonly (readonly [`${string}.field`, DataSchema, (record: DataR
 
 export const insertField = definePartTransform({
   name: 'InsertField',
-  doc: 'adds what is known of the record, or a text, as fields',
+  doc: "adds the record's metadata, or a constant, as fields",
   settings: {
-    'topic.field': optional(text(`the field for the topic${ABOUT}`)),
+    'topic.field': optional(
+      text('the field for the topic. The suffix ! makes this or any other field required'),
+    ),
     'partition.field': optional(text('the field for the partition')),
-    'offset.field': optional(text('the field for the offset; for sinks')),
-    'timestamp.field': optional(text("the field for the record's time")),
+    'offset.field': optional(text('the field for the offset; sinks only')),
+    'timestamp.field': optional(text("the field for the record's timestamp")),
     'static.field': optional(text('the field for static.value')),
-    'static.value': optional(anyText('what stands in it')),
+    'static.value': optional(anyText('the constant')),
     ...NULL_TO_DEFAULT,
   },
   check(settings) {
     const { 'static.field': field, 'static.value': value } = settings;
-    if (field !== undefined && value === undefined) return ['"static.field" needs "static.value".'];
-    const some =
-      field !== undefined || SOURCES.some(([setting]) => settings[setting as 'topic.field'] !== undefined);
-    return some ? [] : ['it has nothing to insert: give "topic.field", for one.'];
+    if (field !== undefined && value === undefined) return ['"static.field" requires "static.value".'];
+    if (field === undefined && value !== undefined) return ['"static.value" requires "static.field".'];
+    const any =
+      field !== undefined || METADATA.some(([config]) => settings[config as 'topic.field'] !== undefined);
+    return any ? [] : ['InsertField has nothing to insert. Set a config such as "topic.field".'];
   },
   open(settings) {
-    const { 'static.value': fixed, 'replace.null.with.default': defaults } = settings;
-    const all = [...SOURCES, ['static.field', { type: 'string' }, () => fixed] as const].flatMap(
-      ([setting, schema, of]) => {
-        const name = settings[setting as 'topic.field'];
+    const { 'static.value': constant, 'replace.null.with.default': defaults } = settings;
+    const inserted = [...METADATA, ['static.field', { type: 'string' }, () => constant] as const].flatMap(
+      ([config, schema, valueOf]) => {
+        const name = settings[config as 'topic.field'];
         if (name === undefined) return [];
-        const field = name.replace(/[!?]$/, '');
         return {
-          of,
-          schema: { ...schema, ...(name.endsWith('!') ? {} : { optional: true }), field },
+          valueOf,
+          field: {
+            ...schema,
+            ...(name.endsWith('!') ? {} : { optional: true }),
+            field: name.replace(/[!?]$/, ''),
+          },
         };
       },
     );
-    const schemaOf = remembered((schema) => ({
-      ...schema,
-      fields: [...schema.fields!, ...all.map((each) => each.schema)],
-    }));
+    const schemaOf = remembered((schema) =>
+      withFields(schema, [...schema.fields!, ...inserted.map(({ field }) => field)]),
+    );
     return (data, record) => {
       const { schema, value } = data;
       if (value === null) return data;
-      const fields: Record<string, unknown> = { ...fieldsOf(data) };
-      for (const field of schema?.fields ?? [])
-        fields[field.field] = orDefault(fields[field.field], field, defaults);
-      for (const { of, schema: field } of all) {
-        const found = of(record);
-        if (found === undefined) continue;
-        const isTime = field.name === TIMESTAMP && schema !== undefined;
-        fields[field.field] = isTime ? new Date(found as number) : found;
+      const fields = copyFields(data, defaults);
+      for (const { valueOf, field } of inserted) {
+        const found = valueOf(record);
+        if (found !== undefined)
+          setField(
+            fields,
+            field.field,
+            schema !== undefined && 'name' in field ? new Date(found as number) : found,
+          );
+        else if (schema !== undefined) setField(fields, field.field, null);
       }
       return { schema: schema && schemaOf(schema), value: fields };
     };

@@ -2,9 +2,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
-import { jsonConverter } from '../converters/json-converter.ts';
 import type { Data } from '../data/schema.ts';
+import { openConverter } from '../testing/open-converter.ts';
 import { TRANSFORMS } from './known-transforms.ts';
 import { planTransforms } from './plan-transforms.ts';
 import { PREDICATES } from './predicates.ts';
@@ -43,15 +42,7 @@ const LINES = readFileSync(new URL('kafka-transforms.golden.jsonl', import.meta.
   .split('\n')
   .map((line) => JSON.parse(line) as Case | SettingsOfClass);
 
-const converter = jsonConverter.open(
-  {
-    'schemas.enable': true,
-    'schemas.cache.size': 1000,
-    'decimal.format': 'BASE64',
-    'replace.null.with.default': true,
-  },
-  { part: 'value', byClass: true, clock: new SimulatedClock() },
-);
+const converter = openConverter('JsonConverter');
 
 function read(envelope: unknown): Data {
   if (envelope === null) return { schema: undefined, value: null };
@@ -102,13 +93,17 @@ for (const { name } of TRANSFORMS)
       ({ settings }) => settings['transforms.a.type']!.split('.').at(-1)!.split('$')[0] === name,
     );
     assert.ok(cases.length > 0);
+    let overflows = 0;
     for (const each of cases) {
       const ours = answerTo(each);
       const [got, wanted] = [ours, each.kafka].map((answer) =>
         answer.error === undefined ? bare(answer) : 'an error',
       );
-      assert.deepEqual(got, wanted, JSON.stringify({ ...each, ours }));
+      // Java wraps or clamps an integer that is out of range. We reject the record.
+      if (name === 'Cast' && /The integer -?\d+ is outside the range/.test(ours.error ?? '')) overflows++;
+      else assert.deepEqual(got, wanted, JSON.stringify({ ...each, ours }));
     }
+    assert.equal(overflows, name === 'Cast' ? 12 : 0);
   });
 
 void test("every setting of Kafka's is there, with the same default", () => {

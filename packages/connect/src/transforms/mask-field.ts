@@ -1,58 +1,73 @@
-// MaskField: something harmless of the same type in place of what a field says.
+// MaskField: replaces the values of fields with an empty value of the same type, or with a constant.
 
-import { ExactNumber } from '../data/exact-number.ts';
-import type { DataSchema } from '../data/schema.ts';
+import { conform } from '../data/conform.ts';
+import { atField, DataError, describeValue } from '../data/data-error.ts';
+import { ExactNumber, isIntegerLiteral, isNumeric, type Numeric } from '../data/exact-number.ts';
+import { isDecimal, isTime, temporalTypeOf, temporalValue } from '../data/logical-type.ts';
+import { type DataSchema, getField, isPlainObject, setField } from '../data/schema.ts';
 import { list, optional, text } from '../settings/setting.ts';
 import { type CastType, castValue } from './cast-value.ts';
-import { definePartTransform, fieldsOf, isObject, NULL_TO_DEFAULT, orDefault } from './transform.ts';
+import { copyFields, definePartTransform, fieldSchema, NULL_TO_DEFAULT } from './transform.ts';
 
 export const maskField = definePartTransform({
   name: 'MaskField',
-  doc: 'puts 0, false, an empty text and the like in place of values',
+  doc: 'replaces the values of fields with 0, false, an empty string and so on',
   settings: {
-    fields: list('which fields'),
-    replacement: optional(text('what numbers and texts become instead')),
+    fields: list('the fields to mask'),
+    replacement: optional(text('the value to use instead, for numbers and strings')),
     ...NULL_TO_DEFAULT,
   },
-  open({ fields, replacement, 'replace.null.with.default': defaults }) {
-    const names = new Set(fields);
+  open({ fields: names, replacement, 'replace.null.with.default': defaults }) {
     return (data) => {
       const { schema } = data;
-      const values: Record<string, unknown> = { ...fieldsOf(data) };
-      const known = schema?.fields?.map((field) => [field.field, field] as const);
-      for (const [name, field] of known ?? fields.map((name) => [name, undefined] as const)) {
-        const value = orDefault(values[name], field, defaults);
-        values[name] = names.has(name) && value !== null ? masked(value, field, replacement) : value;
-      }
-      return { schema, value: values };
+      const fields = copyFields(data, defaults);
+      for (const name of new Set(names))
+        try {
+          const field = fieldSchema(schema, name);
+          if (schema !== undefined && field === undefined) continue;
+          const value = getField(fields, name) ?? null;
+          setField(
+            fields,
+            name,
+            value === null ? null : masked(value, field?.type === 'json' ? undefined : field, replacement),
+          );
+        } catch (error) {
+          throw atField(name, error);
+        }
+      return { schema, value: fields };
     };
   },
 });
 
 function masked(value: unknown, schema: DataSchema | undefined, replacement: string | undefined): unknown {
+  if (replacement === undefined && temporalTypeOf(schema) !== undefined) return temporalValue(schema!, 0n);
   if (typeof value === 'string') return replacement ?? '';
-  if (typeof value === 'number' || value instanceof ExactNumber)
-    return replacement === undefined ? 0 : maskedNumber(value, schema, replacement);
+  if (isNumeric(value) && (schema === undefined || !isTime(schema)))
+    return maskedNumber(value, schema, replacement ?? '0');
   if (replacement === undefined) {
     if (typeof value === 'boolean') return false;
     if (value instanceof Date) return new Date(0);
     if (Array.isArray(value)) return [];
     if (value instanceof Map) return new Map();
-    if (isObject(value) && schema?.type !== 'struct') return {};
+    if (isPlainObject(value) && schema?.type !== 'struct') return {};
   }
-  throw new TypeError(
-    `what is ${schema?.type ?? typeof value} cannot be masked${replacement === undefined ? '' : ' with "replacement"'}`,
+  // The message must not reveal the value.
+  const type =
+    schema?.type ??
+    (typeof value === 'object' ? describeValue(value).replace(/^the date.*/, 'a date') : typeof value);
+  throw new DataError(
+    `Cannot mask a value of this type (${type})${replacement === undefined ? '' : ' with "replacement"'}.`,
   );
 }
 
-function maskedNumber(
-  value: number | ExactNumber,
-  schema: DataSchema | undefined,
-  replacement: string,
-): unknown {
-  const number = castValue(replacement, undefined, 'double') as number;
-  const type = schema?.type ?? (Number.isInteger(Number(value)) ? 'int64' : 'double');
-  return type === 'bytes'
-    ? new ExactNumber(replacement)
-    : castValue(number, { type: 'double' }, type as CastType);
+function maskedNumber(value: Numeric, schema: DataSchema | undefined, replacement: string): unknown {
+  if (schema !== undefined && isDecimal(schema)) return conform(schema, new ExactNumber(replacement));
+  const type = (schema?.type ?? (isIntegerLiteral(value) ? 'int64' : 'double')) as CastType;
+  const exact = /^[+-]?\d+$/.test(replacement);
+  // Like Kafka, accepts `1.5` for an integer field and drops the fraction.
+  return castValue(
+    exact ? replacement : castValue(replacement, undefined, 'double'),
+    schema && { type: 'string' },
+    type,
+  );
 }

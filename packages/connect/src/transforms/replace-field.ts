@@ -1,41 +1,49 @@
-// ReplaceField: which fields are left, and other names for them.
+// ReplaceField: removes and renames fields.
+//
+// Invariants: a rename never overwrites another field.
 
-import { remembered } from '../data/schema.ts';
+import { remembered, setField } from '../data/schema.ts';
 import { list } from '../settings/setting.ts';
-import { definePartTransform, fieldsOf, NULL_TO_DEFAULT, orDefault } from './transform.ts';
+import { copyFields, definePartTransform, duplicateField, NULL_TO_DEFAULT, withFields } from './transform.ts';
 
 export const replaceField = definePartTransform({
   name: 'ReplaceField',
-  doc: 'leaves fields out, and gives them other names',
+  doc: 'removes and renames fields',
   settings: {
-    exclude: list('fields that are left out', { default: [] }),
-    include: list('the only ones that stay', { default: [] }),
-    renames: list('other names, as old:new', { default: [] }),
+    exclude: list('the fields to remove', { default: [] }),
+    include: list('if set, the only fields to keep', { default: [] }),
+    renames: list('new names, as old:new', { default: [] }),
     ...NULL_TO_DEFAULT,
   },
+  // Kafka removed these in 4.0 and now ignores them, which passes on the fields that they were meant to hide.
+  aliases: { blacklist: 'exclude', whitelist: 'include' },
   check({ renames }) {
-    const wrong = renames.find((each) => !/^[^:]+:[^:]+$/.test(each));
-    return wrong === undefined ? [] : [`"renames": "${wrong}" is no old:new.`];
+    const invalid = renames.find((each) => !/^[^:]+:[^:]+$/.test(each));
+    return invalid === undefined ? [] : [`"renames": "${invalid}" is not old:new.`];
   },
   open({ exclude, include, renames, 'replace.null.with.default': defaults }) {
-    const names = new Map(renames.map((each) => each.split(':') as [string, string]));
-    const stays = (name: string): boolean =>
+    const newNames = new Map(renames.map((each) => each.split(':') as [string, string]));
+    const isKept = (name: string): boolean =>
       !exclude.includes(name) && (include.length === 0 || include.includes(name));
-    const schemaOf = remembered((schema) => ({
-      ...schema,
-      fields: schema
-        .fields!.filter(({ field }) => stays(field))
-        .map((field) => ({ ...field, field: names.get(field.field) ?? field.field })),
-    }));
+    const schemaOf = remembered((schema) =>
+      withFields(
+        schema,
+        schema
+          .fields!.filter(({ field }) => isKept(field))
+          .map((field) => ({ ...field, field: newNames.get(field.field) ?? field.field })),
+      ),
+    );
     return (data) => {
       const { schema, value } = data;
       if (value === null) return data;
-      const fields = fieldsOf(data);
-      const known = schema?.fields?.map((field) => [field.field, field] as const);
-      const left = (known ?? Object.keys(fields).map((name) => [name, undefined] as const))
-        .filter(([name]) => stays(name))
-        .map(([name, field]) => [names.get(name) ?? name, orDefault(fields[name], field, defaults)] as const);
-      return { schema: schema && schemaOf(schema), value: Object.fromEntries(left) };
+      const fields: Record<string, unknown> = {};
+      for (const [name, each] of Object.entries(copyFields(data, defaults))) {
+        if (!isKept(name)) continue;
+        const newName = newNames.get(name) ?? name;
+        if (Object.hasOwn(fields, newName)) throw duplicateField(newName);
+        setField(fields, newName, each);
+      }
+      return { schema: schema && schemaOf(schema), value: fields };
     };
   },
 });

@@ -1,5 +1,6 @@
 // SetSchemaMetadata: another name or version for the schema. Data without one has none to change.
 
+import { DataError } from '../data/data-error.ts';
 import { remembered } from '../data/schema.ts';
 import { optional, text, whole } from '../settings/setting.ts';
 import { definePartTransform, NULL_TO_DEFAULT } from './transform.ts';
@@ -23,7 +24,7 @@ export const setSchemaMetadata = definePartTransform({
     return (data) => {
       if (data.schema !== undefined) return { schema: schemaOf(data.schema), value: data.value };
       if (data.value === null) return data;
-      throw new TypeError('it has no schema whose name could be changed');
+      throw new DataError('SetSchemaMetadata requires a schema, but the record has none.');
     };
   },
 });

@@ -1,127 +1,141 @@
-// TimestampConverter: points in time in another form.
+// TimestampConverter: converts between representations of a point in time, with millisecond precision.
 //
-//     text, by `format`  ──┐                 ┌──>  string, unix, Timestamp
-//     unix, a number     ──┼──>  a Date  ────┼──>  Date: midnight of that day
-//     Timestamp, Date, Time┘                 └──>  Time: of the day, on 1970-01-01
+//     a string in `format`           ──┐                 ┌──>  string, unix, Timestamp
+//     an integer in `unix.precision` ──┼──>  a Date  ────┼──>  Date: midnight of that day
+//     a temporal logical type        ──┘                 └──>  Time: that time of day on 1970-01-01
+//
+// Invariants: a logical type defines its own unit. Kafka would read Debezium's microseconds as milliseconds.
 
-import { ExactNumber, fromBigInt } from '../data/exact-number.ts';
+import { integerOf } from '../data/conform.ts';
+import { atField, DataError, describeValue, mismatch } from '../data/data-error.ts';
+import { isIntegerLiteral, isNumeric, toBigInt } from '../data/exact-number.ts';
+import { floorDiv, MILLIS_PER_DAY } from '../data/iso-time.ts';
 import { dateFormatProblem, JavaDateFormat } from '../data/java-date-format.ts';
-import { isTime } from '../data/logical-type.ts';
-import { DATE, type DataSchema, remembered, TIME, TIMESTAMP } from '../data/schema.ts';
+import { temporalCount, temporalTypeOf } from '../data/logical-type.ts';
+import { DATE, type DataSchema, getField, remembered, setField, TIME, TIMESTAMP } from '../data/schema.ts';
 import { anyText, choice } from '../settings/setting.ts';
-import { definePartTransform, fieldsOf, NULL_TO_DEFAULT, orDefault } from './transform.ts';
+import { copyFields, definePartTransform, fieldSchema, NULL_TO_DEFAULT, withFields } from './transform.ts';
 
-const TYPES = ['string', 'unix', 'Date', 'Time', 'Timestamp'] as const;
-type TimeType = (typeof TYPES)[number];
-const SCHEMAS: Readonly<Record<TimeType, DataSchema>> = {
+const TARGETS = ['string', 'unix', 'Date', 'Time', 'Timestamp'] as const;
+type Target = (typeof TARGETS)[number];
+
+const SCHEMAS: Readonly<Record<Target, DataSchema>> = {
   string: { type: 'string' },
   unix: { type: 'int64' },
   Date: { type: 'int32', name: DATE, version: 1 },
   Time: { type: 'int32', name: TIME, version: 1 },
   Timestamp: { type: 'int64', name: TIMESTAMP, version: 1 },
 };
-const DAY_MS = 86_400_000;
-/** Units of a second. */
-const PRECISIONS = {
+const UNITS_PER_SECOND = {
   seconds: 1n,
   milliseconds: 1000n,
   microseconds: 1_000_000n,
   nanoseconds: 1_000_000_000n,
 };
-type Precision = keyof typeof PRECISIONS;
+type Precision = keyof typeof UNITS_PER_SECOND;
 
 export const timestampConverter = definePartTransform({
   name: 'TimestampConverter',
-  doc: 'gives a point in time another form',
+  doc: 'converts a point in time to another representation',
   settings: {
-    field: anyText('the field; without it the whole', { default: '' }),
-    'target.type': choice('what it becomes', TYPES),
-    format: anyText("what the text looks like, read or written, as yyyy-MM-dd'T'HH:mm:ss", { default: '' }),
+    field: anyText('the field; if empty, the whole key or value', { default: '' }),
+    'target.type': choice('the representation to convert to', TARGETS),
+    format: anyText("the pattern of strings that are read or written, such as yyyy-MM-dd'T'HH:mm:ss", {
+      default: '',
+    }),
     'unix.precision': choice(
-      'what a number counts, read or written',
-      Object.keys(PRECISIONS) as readonly Precision[],
-      {
-        default: 'milliseconds',
-      },
+      'the unit of integers that are read or written',
+      Object.keys(UNITS_PER_SECOND) as readonly Precision[],
+      { default: 'milliseconds' },
     ),
     ...NULL_TO_DEFAULT,
   },
-  check({ format, 'target.type': type }) {
-    if (type === 'string' && format.trim() === '') return ['"target.type" string needs "format".'];
+  check({ format, 'target.type': target }) {
+    if (target === 'string' && format.trim() === '') return ['"target.type" string requires "format".'];
     const problem = dateFormatProblem(format);
     return problem === undefined ? [] : [`"format": ${problem}.`];
   },
-  open({
-    field,
-    format,
-    'target.type': type,
-    'unix.precision': precision,
-    'replace.null.with.default': defaults,
-  }) {
-    const text = format.trim() === '' ? undefined : new JavaDateFormat(format);
-    const convert = (value: unknown): unknown =>
+  open(settings) {
+    const { field, 'target.type': target, 'unix.precision': precision } = settings;
+    const format = settings.format.trim() === '' ? undefined : new JavaDateFormat(settings.format);
+    const convert = (value: unknown, schema: DataSchema | undefined): unknown =>
       value === null || value === undefined
         ? null
-        : written(timeOf(value, text, precision), type, text, precision);
-    const converted = ({ optional }: DataSchema): DataSchema => ({
-      ...SCHEMAS[type],
-      ...(optional === true ? { optional } : {}),
-    });
-    const schemaOf = remembered((schema) => {
-      if (field === '') return converted(knownTime(schema));
-      const fields = schema.fields!.map((each) =>
-        each.field === field ? { ...converted(knownTime(each)), field } : each,
-      );
-      return { ...schema, fields };
-    });
+        : fromDate(toDate(value, schema, format, precision), target, format, precision);
+    const targetSchema = (schema: DataSchema): DataSchema => {
+      if (!isPointInTime(schema) && schema.type !== 'string' && schema.type !== 'int64')
+        throw new DataError(`The type ${schema.type} is not a point in time.`);
+      return { ...SCHEMAS[target], ...(schema.optional === true ? { optional: true } : {}) };
+    };
+    const schemaOf = remembered((schema) =>
+      field === ''
+        ? targetSchema(schema)
+        : withFields(
+            schema,
+            (schema.fields ?? []).map((each) =>
+              each.field === field ? { ...targetSchema(each), field } : each,
+            ),
+          ),
+    );
     return (data) => {
       const schema = data.schema && schemaOf(data.schema);
-      if (field === '' || data.value === null) return { schema, value: convert(data.value) };
-      const fields: Record<string, unknown> = { ...fieldsOf(data) };
-      for (const each of data.schema?.fields ?? [])
-        fields[each.field] = orDefault(fields[each.field], each, defaults);
-      if (data.schema === undefined || field in fields) fields[field] = convert(fields[field]);
+      if (field === '' || data.value === null) return { schema, value: convert(data.value, data.schema) };
+      const fields = copyFields(data, settings['replace.null.with.default']);
+      try {
+        if (schema === undefined || Object.hasOwn(fields, field))
+          setField(fields, field, convert(getField(fields, field), fieldSchema(data.schema, field)));
+      } catch (error) {
+        throw atField(field, error);
+      }
       return { schema, value: fields };
     };
   },
 });
 
-function knownTime(schema: DataSchema): DataSchema {
-  if (isTime(schema) || schema.type === 'string' || schema.type === 'int64') return schema;
-  throw new TypeError(`what is ${schema.type} is no point in time`);
+function isPointInTime(schema: DataSchema | undefined): schema is DataSchema & { readonly name: string } {
+  const kind = temporalTypeOf(schema)?.kind;
+  return kind !== undefined && kind !== 'duration';
 }
 
-function timeOf(value: unknown, format: JavaDateFormat | undefined, precision: Precision): Date {
-  if (value instanceof Date) return value;
-  if (typeof value === 'string') {
-    if (format === undefined)
-      throw new TypeError('its time is text, and "format" does not say how to read it');
-    return format.parse(value);
-  }
-  const whole =
-    value instanceof ExactNumber ? value.digits : Number.isInteger(value) ? (value as number) : undefined;
-  if (whole === undefined) throw new TypeError(`${JSON.stringify(value)} is no point in time`);
-  return new Date(Number((BigInt(whole) * 1000n) / PRECISIONS[precision]));
+function toDate(
+  value: unknown,
+  schema: DataSchema | undefined,
+  format: JavaDateFormat | undefined,
+  precision: Precision,
+): Date {
+  let date: Date;
+  if (value instanceof Date) date = value;
+  else if (isPointInTime(schema))
+    date = new Date(Number(floorDiv(temporalCount(schema, value, 'nanos'), 1_000_000n)));
+  else if (typeof value === 'string') {
+    if (format === undefined) throw new DataError('The value is a string, but "format" is not set.');
+    date = format.parse(value);
+  } else if (isNumeric(value) && isIntegerLiteral(value))
+    date = new Date(Number((toBigInt(value) * 1000n) / UNITS_PER_SECOND[precision]));
+  else throw mismatch('a string, an integer or a date', value);
+  if (Number.isNaN(date.getTime()))
+    throw new DataError(`The time ${describeValue(value)} is out of range. Check "unix.precision".`);
+  return date;
 }
 
-function written(
-  time: Date,
-  type: TimeType,
+function fromDate(
+  date: Date,
+  target: Target,
   format: JavaDateFormat | undefined,
   precision: Precision,
 ): unknown {
-  const ms = time.getTime();
-  const ofDay = ((ms % DAY_MS) + DAY_MS) % DAY_MS;
-  switch (type) {
+  const millis = date.getTime();
+  const timeOfDay = ((millis % MILLIS_PER_DAY) + MILLIS_PER_DAY) % MILLIS_PER_DAY;
+  switch (target) {
     case 'string':
-      return format!.format(time);
+      return format!.format(date);
     case 'unix':
-      return fromBigInt((BigInt(ms) * PRECISIONS[precision]) / 1000n);
+      return integerOf('int64', (BigInt(millis) * UNITS_PER_SECOND[precision]) / 1000n);
     case 'Date':
-      return new Date(ms - ofDay);
+      return new Date(millis - timeOfDay);
     case 'Time':
-      return new Date(ofDay);
+      return new Date(timeOfDay);
     default:
-      return time;
+      return date;
   }
 }

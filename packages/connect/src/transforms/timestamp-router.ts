@@ -1,5 +1,6 @@
 // TimestampRouter: a topic for each day, hour or month.
 
+import { DataError } from '../data/data-error.ts';
 import { dateFormatProblem, JavaDateFormat } from '../data/java-date-format.ts';
 import { text } from '../settings/setting.ts';
 import { defineTransform } from './transform.ts';
@@ -20,7 +21,7 @@ export const timestampRouter = defineTransform({
   open({ 'topic.format': topic, 'timestamp.format': format }) {
     const time = new JavaDateFormat(format);
     return (record) => {
-      if (record.timestamp === undefined) throw new TypeError('it has no time');
+      if (record.timestamp === undefined) throw new DataError('The record has no timestamp.');
       const written = time.format(new Date(record.timestamp));
       const named = topic
         .replaceAll('${topic}', () => record.topic)

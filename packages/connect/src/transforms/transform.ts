@@ -1,48 +1,58 @@
-// What a transform is: it changes records between a topic and a connector, or drops them. Names, settings and what they do are Kafka Connect's.
+// A transform changes or drops records between a topic and a connector. Names, configs and behaviour are those
+// of Kafka Connect's single message transforms:
 //
 //     transforms: route
 //     transforms.route.type: org.apache.kafka.connect.transforms.RegexRouter        or RegexRouter
 //     transforms.route.regex: ...
 //
-// Most are for keys and for values: `Cast$Key`, `Cast$Value`.
+// Most come in two variants, such as `Cast$Key` and `Cast$Value`.
+//
+// Invariants: a transform never modifies its input. Equal input schemas give the same output schema object.
 
 import type { HeaderValue } from '@moldau/client';
-import type { Data, DataSchema, FieldSchema } from '../data/schema.ts';
-import { defaultOf } from '../data/conform.ts';
+import { defaultOf, isFieldHolder } from '../data/conform.ts';
+import { DataError, mismatch } from '../data/data-error.ts';
+import {
+  type Data,
+  type DataSchema,
+  type FieldSchema,
+  getField,
+  remembered,
+  setField,
+  withoutField,
+} from '../data/schema.ts';
+import type { Section } from '../settings/check-section.ts';
 import { flag, type Settings, type SettingsOf } from '../settings/setting.ts';
 
 /** A record between the converters and the connector. */
 export interface DataRecord {
   readonly topic: string;
-  /** undefined, as the offset: it is on its way to the topic. */
+  /** The partition and the offset are undefined for a source's record. */
   readonly partition: number | undefined;
   readonly offset: number | undefined;
-  /** ms since 1970. */
+  /** Milliseconds since the Unix epoch. */
   readonly timestamp: number | undefined;
   readonly key: Data;
   readonly value: Data;
   readonly headers: readonly (readonly [name: string, value: HeaderValue])[];
 }
 
-/** undefined: the record is dropped. @throws when it cannot be done to this record, which is refused then */
+/** Returns undefined to drop the record. @throws DataError to reject it */
 export type Transform = (record: DataRecord) => DataRecord | undefined;
 
 export type Part = 'key' | 'value';
 
-export interface TransformDefinition<S extends Settings = Settings> {
+export interface TransformDefinition<S extends Settings = Settings> extends Section<S> {
   readonly name: string;
-  /** Of one that is not Kafka Connect's: its Java class. */
+  /** The Java class, if it is not one of Kafka Connect's. */
   readonly className?: string;
   readonly doc: string;
-  /** Whether there is one for keys and one for values. */
+  /** Whether it has `$Key` and `$Value` variants. */
   readonly ofParts: boolean;
-  readonly settings: S;
-  /** What no single setting can tell: problems as sentences. */
-  check?(settings: SettingsOf<S>): readonly string[];
   open(settings: SettingsOf<S>, part: Part): Transform;
 }
 
-/** For whole records. */
+/** Defines a transform of whole records. */
 export function defineTransform<const S extends Settings>(
   definition: { readonly settings: S } & Omit<TransformDefinition<NoInfer<S>>, 'ofParts' | 'settings'>,
 ): TransformDefinition<S> {
@@ -50,11 +60,10 @@ export function defineTransform<const S extends Settings>(
 }
 
 interface PartDefinition<S extends Settings> extends Omit<TransformDefinition<S>, 'ofParts' | 'open'> {
-  /** `record`: that which has the data. */
   open(settings: SettingsOf<S>): (data: Data, record: DataRecord) => Data;
 }
 
-/** For keys and for values. */
+/** Defines a transform with `$Key` and `$Value` variants. */
 export function definePartTransform<const S extends Settings>(
   definition: { readonly settings: S } & Omit<PartDefinition<NoInfer<S>>, 'settings'>,
 ): TransformDefinition<S> {
@@ -72,34 +81,66 @@ export function definePartTransform<const S extends Settings>(
   };
 }
 
-/** Many transforms have it. */
 export const NULL_TO_DEFAULT = {
-  'replace.null.with.default': flag('whether a field that is null has the default of its schema', {
+  'replace.null.with.default': flag("whether a null field is replaced by its schema's default", {
     default: true,
   }),
 };
 
-export type Fields = Readonly<Record<string, unknown>>;
-
-/** The fields of an object. @throws TypeError when it has none */
-export function fieldsOf({ schema, value }: Data): Fields {
-  const right = schema === undefined ? isObject(value) : schema.type === 'struct' && isObject(value);
-  if (right) return value as Fields;
-  throw new TypeError(
-    `it has to be an object with fields, and is ${schema?.type ?? (value === null ? 'null' : typeof value)}`,
-  );
+/** @throws DataError if the data is not a struct or a schemaless object */
+export function requireStruct({ schema, value }: Data): object {
+  if (schema !== undefined && schema.type !== 'struct')
+    throw new DataError(`Expected a struct, but the schema's type is ${schema.type}.`);
+  if (!isFieldHolder(value)) throw mismatch('a struct', value);
+  return value;
 }
 
-/** Not an array, bytes, a Date, a Map. */
-export function isObject(value: unknown): value is Fields {
-  return Object.prototype.toString.call(value) === '[object Object]';
+/**
+ * Returns a modifiable copy of a struct's fields.
+ *
+ * @param defaults whether null fields are replaced by their defaults
+ * @throws DataError if the data is not a struct
+ */
+export function copyFields(data: Data, defaults: boolean): Record<string, unknown> {
+  const fields: Record<string, unknown> = { ...requireStruct(data) };
+  for (const field of data.schema?.fields ?? [])
+    setField(fields, field.field, orDefault(getField(fields, field.field), field, defaults));
+  return fields;
 }
 
-export function fieldSchema(schema: DataSchema | undefined, name: string): FieldSchema | undefined {
-  return schema?.fields?.find(({ field }) => field === name);
+const fieldSchemas = remembered(
+  ({ fields = [] }) => new Map(fields.map((field) => [field.field, withoutField(field)])),
+);
+
+/** Returns the schema of a struct's field, or undefined if there is no such field or no schema. */
+export function fieldSchema(schema: DataSchema | undefined, name: string): DataSchema | undefined {
+  return schema === undefined ? undefined : fieldSchemas(schema).get(name);
 }
 
-/** A value, or the default of its schema if that is wanted and it is null. */
+/** Like fieldSchema(). @throws DataError if there is a schema and it lacks the field */
+export function requireField(schema: DataSchema | undefined, name: string): DataSchema | undefined {
+  const field = fieldSchema(schema, name);
+  if (schema !== undefined && field === undefined)
+    throw new DataError('The schema has no such field.', { path: [name] });
+  return field;
+}
+
+/** Returns a struct schema with other fields, and without its default. @throws DataError if a name repeats */
+export function withFields(schema: DataSchema, fields: readonly FieldSchema[]): DataSchema {
+  const names = new Set<string>();
+  for (const { field } of fields) {
+    if (names.has(field)) throw duplicateField(field);
+    names.add(field);
+  }
+  const { default: _, ...rest } = schema;
+  return { ...rest, fields };
+}
+
+export function duplicateField(name: string): DataError {
+  return new DataError('The transform would give two fields this name.', { path: [name] });
+}
+
+/** Returns the value, or the schema's default if the value is null and `wanted` is set, or null. */
 export function orDefault(value: unknown, schema: DataSchema | undefined, wanted: boolean): unknown {
   return value ?? (wanted && schema !== undefined ? defaultOf(schema) : undefined) ?? null;
 }

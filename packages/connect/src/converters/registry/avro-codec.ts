@@ -1,259 +1,341 @@
-// Avro, between its values and data as connectors have it. Unions with null are optional fields; other unions are objects with a field for each type, as in
-// Confluent's converter: { string: 'x', int: null }.
+// Decodes and encodes Avro data with the writer's schema. avro-type.ts describes the mapping to the data model.
+//
+// Invariants: the decoder reserves a block's items in the ValueBudget before it reads them, because an item can
+// take no bytes at all. The encoder rejects a value that the schema cannot hold exactly.
 
-import avsc from 'avsc';
-import { AVRO_LONG } from '../../data/avro-long.ts';
+import { integerOf, mapItems } from '../../data/conform.ts';
+import { atField, DataError, describeValue, mismatch } from '../../data/data-error.ts';
 import {
   bigIntFromBytes,
   bigIntToBytes,
-  ExactNumber,
+  type ExactNumber,
   fromUnscaled,
   shortestFloat32,
+  toBigInt,
   toUnscaled,
 } from '../../data/exact-number.ts';
-import { DATE, type Data, type DataSchema, DECIMAL, TIME, TIMESTAMP } from '../../data/schema.ts';
+import { checkDepth, ValueBudget } from '../../data/limits.ts';
+import { isDecimal, isTime, scaleOf, temporalCount, temporalValue } from '../../data/logical-type.ts';
+import { READABLE, toPayload } from '../../data/payload.ts';
+import { type DataSchema, getField, isPlainObject, setField } from '../../data/schema.ts';
+import { decodeUtf8, encodeUtf8 } from '../../data/utf8.ts';
+import { AvroReader, AvroWriter } from './avro-binary.ts';
 import { avroSchemaFor } from './avro-schema.ts';
-import type { Codec, SchemaFormat } from './registry-converter.ts';
-import type { RegisteredSchema } from './schema-registry.ts';
+import {
+  type AvroMap,
+  type AvroRecord,
+  type AvroScalar,
+  AvroSchemaParser,
+  type AvroType,
+  type AvroUnion,
+  dataSchemaOf,
+  defaultValue,
+  hasAvroStringKeys,
+  onlyBranch,
+} from './avro-type.ts';
+import { expandSchema, RecordNesting } from './record-nesting.ts';
+import type { SchemaFormat } from './registry-converter.ts';
+import {
+  adaptScalar,
+  entriesOf,
+  fieldSource,
+  partSource,
+  requireFields,
+  withDefault,
+} from './source-value.ts';
 
-type AvroSchema = string | readonly AvroSchema[] | AvroObject;
-interface AvroObject {
-  readonly type: AvroSchema;
-  readonly name?: string;
-  readonly namespace?: string;
-  readonly doc?: string;
-  readonly logicalType?: string;
-  readonly scale?: number;
-  readonly fields?: readonly {
-    readonly name: string;
-    readonly type: AvroSchema;
-    readonly default?: unknown;
-  }[];
-  readonly items?: AvroSchema;
-  readonly values?: AvroSchema;
-  readonly [attribute: string]: unknown;
+const UUID = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i;
+
+export interface AvroOptions {
+  /** Whether the field of a named union branch has the type's full name. Default: false. */
+  readonly qualifiedUnionFields?: boolean;
+  /** Whether generated schemas have `connect.*` attributes. Default: true. */
+  readonly metadata?: boolean;
+  /** Whether null is written as the default of the value's own schema. Default: false. */
+  readonly replaceNull?: boolean;
 }
 
-/** How one type's values are read and written. */
-interface Shape {
-  readonly schema: DataSchema;
-  /** Of a branch of a union, as avsc names it. */
-  readonly branch: string;
-  readonly read: (value: unknown) => unknown;
-  readonly write: (value: unknown) => unknown;
-}
-
-export const avroFormat: SchemaFormat = {
-  codecOf: (schema) => avroCodec(schema),
-  schemaFor: (schema) => JSON.stringify(avroSchemaFor(schema)),
-};
-
-function avroCodec({ text, references }: RegisteredSchema): Codec {
-  const names = new Map<string, AvroObject>();
-  const registry: Record<string, avsc.Type> = { long: AVRO_LONG };
-  const parse = (schema: string): { readonly json: AvroSchema; readonly type: avsc.Type } => {
-    const json = JSON.parse(schema) as AvroSchema;
-    return { json, type: avsc.Type.forSchema(json as avsc.Schema, { registry, wrapUnions: 'always' }) };
-  };
-  for (const reference of references) shapeOf(parse(reference.text).json, names, '');
-  const { json, type } = parse(text);
-  const shape = shapeOf(json, names, '');
+export function avroFormat(options: AvroOptions = {}): SchemaFormat {
+  const { qualifiedUnionFields = false, metadata = true, replaceNull = false } = options;
   return {
-    read: (bytes): Data => ({ schema: shape.schema, value: shape.read(type.fromBuffer(Buffer.from(bytes))) }),
-    write: ({ value }) => {
-      const written = shape.write(value);
-      type.isValid(written, {
-        errorHook(path, found: unknown, wanted) {
-          throw new TypeError(
-            `its field "${path.filter((name) => name !== wanted.branchName).join('.')}" has to be ${wanted.branchName ?? 'another type'}, and is ${JSON.stringify(found) ?? 'missing'}`,
-          );
+    schemaFor: (schema) => JSON.stringify(avroSchemaFor(schema, metadata)),
+    codecOf({ text, references }) {
+      const parser = new AvroSchemaParser(qualifiedUnionFields);
+      for (const reference of references) parser.parse(reference.text);
+      const type = parser.parse(text);
+      const { schema, typedDepth } = expandSchema((nesting) => dataSchemaOf(type, nesting));
+      return {
+        read(bytes) {
+          // Confluent's serializers write a top-level `bytes` without its length.
+          if (type.kind === 'bytes')
+            return { schema, value: isDecimal(schema) ? decimalOf(schema, bytes) : bytes };
+          return { schema, value: new Decoder(bytes, typedDepth).decode(type) };
         },
-      });
-      return type.toBuffer(written);
-    },
-  };
-}
-
-const same = (value: unknown): unknown => value;
-
-function shapeOf(schema: AvroSchema, names: Map<string, AvroObject>, namespace: string): Shape {
-  if (Array.isArray(schema)) return unionShape(schema as readonly AvroSchema[], names, namespace);
-  if (typeof schema === 'string') {
-    const named = names.get(fullName(schema, namespace)) ?? names.get(schema);
-    return named === undefined ? plainShape(schema, {}) : shapeOf(named, names, namespace);
-  }
-  const object = schema as AvroObject;
-  if (typeof object.type !== 'string') return shapeOf(object.type, names, namespace);
-  const branch =
-    object.name === undefined ? object.type : fullName(object.name, object.namespace ?? namespace);
-  if (object.name !== undefined) names.set(branch, object);
-  switch (object.type) {
-    case 'record':
-    case 'error':
-      return recordShape(object, branch, names);
-    case 'array': {
-      const items = shapeOf(object.items!, names, namespace);
-      const each = (convert: Shape['read']) => (value: unknown) =>
-        Array.isArray(value) ? value.map(convert) : value;
-      return {
-        branch,
-        schema: { type: 'array', items: items.schema },
-        read: each(items.read),
-        write: each(items.write),
+        write(data) {
+          if (type.kind === 'bytes') return bytesOf(type, adaptScalar(data.value, data.schema, schema));
+          return new Encoder(replaceNull).encode(type, data.value, data.schema);
+        },
       };
+    },
+  };
+}
+
+function decimalOf(schema: DataSchema, bytes: Uint8Array): ExactNumber {
+  return fromUnscaled(bigIntFromBytes(bytes), scaleOf(schema));
+}
+
+class Decoder {
+  readonly #input: AvroReader;
+  readonly #budget: ValueBudget;
+  readonly #nesting: RecordNesting;
+  /** Whether the current position is inside a `json` value. */
+  #untyped = false;
+
+  constructor(bytes: Uint8Array, typedDepth: number) {
+    this.#input = new AvroReader(bytes);
+    this.#budget = new ValueBudget(bytes.length);
+    this.#nesting = new RecordNesting(typedDepth);
+  }
+
+  decode(type: AvroType): unknown {
+    const value = this.#value(type, 0);
+    const { remaining } = this.#input;
+    if (remaining > 0) throw new DataError(`Invalid Avro data: ${remaining} bytes remain after the value.`);
+    return value;
+  }
+
+  #value(type: AvroType, depth: number): unknown {
+    switch (type.kind) {
+      case 'record':
+        return this.#record(type, depth + 1);
+      case 'union':
+        return this.#union(type, depth);
+      case 'array':
+        return this.#blocks(depth + 1, () => this.#value(type.items, depth + 1));
+      case 'map':
+        return this.#map(type, depth + 1);
+      default: {
+        const value = this.#scalar(type);
+        return this.#untyped ? toPayload(type.schema, value, READABLE) : value;
+      }
     }
-    case 'map': {
-      const values = shapeOf(object.values!, names, namespace);
-      const each = (convert: Shape['read']) => (value: unknown) =>
-        typeof value === 'object' && value !== null
-          ? Object.fromEntries(Object.entries(value).map(([key, one]) => [key, convert(one)]))
-          : value;
-      return {
-        branch,
-        schema: { type: 'map', keys: { type: 'string' }, values: values.schema },
-        read: each(values.read),
-        write: each(values.write),
-      };
+  }
+
+  #record(type: AvroRecord, depth: number): unknown {
+    checkDepth(depth);
+    this.#budget.reserve(type.fields.size);
+    const wasUntyped = this.#untyped;
+    const typed = !wasUntyped && this.#nesting.enter(type);
+    this.#untyped = !typed;
+    const record: Record<string, unknown> = {};
+    for (const [name, field] of type.fields)
+      try {
+        this.#budget.reserveText(name.length);
+        setField(record, name, this.#value(field.type, depth));
+      } catch (error) {
+        throw atField(name, error);
+      }
+    if (typed) this.#nesting.leave();
+    this.#untyped = wasUntyped;
+    return record;
+  }
+
+  #union(type: AvroUnion, depth: number): unknown {
+    const index = Number(this.#input.long());
+    const branch = type.branches[index];
+    if (branch === undefined) throw new DataError(`Invalid Avro data: the union has no branch ${index}.`);
+    if (branch.kind === 'null' || type.members.size === 1) return this.#value(branch, depth);
+    checkDepth(depth + 1);
+    this.#budget.reserve(type.members.size);
+    const struct: Record<string, unknown> = {};
+    for (const [name, each] of type.members)
+      setField(struct, name, each === index ? this.#value(branch, depth + 1) : null);
+    return struct;
+  }
+
+  #map(type: AvroMap, depth: number): unknown {
+    const entries = this.#blocks(
+      depth,
+      () => [this.#value(type.keys, depth), this.#value(type.values, depth)] as const,
+    );
+    if (!hasAvroStringKeys(type)) return this.#untyped ? entries : new Map(entries);
+    if (entries.some(([key]) => key === null)) throw mismatch('a string as the map key', null);
+    return Object.fromEntries(entries as (readonly [string, unknown])[]);
+  }
+
+  #blocks<T>(depth: number, readItem: () => T): T[] {
+    checkDepth(depth);
+    const items: T[] = [];
+    for (let count = this.#input.blockCount(); count > 0; count = this.#input.blockCount()) {
+      this.#budget.reserve(count);
+      while (count-- > 0) items.push(readItem());
     }
-    default:
-      return { ...plainShape(object.type, object), branch };
+    return items;
+  }
+
+  #scalar({ kind, schema, symbols, size }: AvroScalar): unknown {
+    const input = this.#input;
+    switch (kind) {
+      case 'null':
+        return null;
+      case 'boolean':
+        return input.boolean();
+      case 'int':
+      case 'long': {
+        const value = integerOf(schema.type as 'int64', input.long());
+        return isTime(schema) ? temporalValue(schema, toBigInt(value)) : value;
+      }
+      case 'float':
+        return shortestFloat32(input.float());
+      case 'double':
+        return input.double();
+      case 'string':
+        return decodeUtf8(input.bytes());
+      case 'enum': {
+        const index = Number(input.long());
+        const symbol = symbols![index];
+        if (symbol === undefined) throw new DataError(`Invalid Avro data: the enum has no symbol ${index}.`);
+        this.#budget.reserveText(symbol.length);
+        return symbol;
+      }
+      default: {
+        const bytes = input.bytes(size);
+        if (schema.type === 'string')
+          return Buffer.from(bytes)
+            .toString('hex')
+            .replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
+        // A view costs about as much memory as four other values.
+        this.#budget.reserve(4);
+        if (!isDecimal(schema)) return bytes;
+        const decimal = decimalOf(schema, bytes);
+        this.#budget.reserveText(decimal.digits.length);
+        return decimal;
+      }
+    }
   }
 }
 
-function fullName(name: string, namespace: string): string {
-  return name.includes('.') || namespace === '' ? name : `${namespace}.${name}`;
-}
+/** In every method, `source` is the value's own schema, if it has one. */
+class Encoder {
+  readonly #output = new AvroWriter();
+  readonly #replaceNull: boolean;
 
-function recordShape(object: AvroObject, branch: string, names: Map<string, AvroObject>): Shape {
-  const namespace = branch.slice(0, Math.max(0, branch.lastIndexOf('.')));
-  if (names.get(`open ${branch}`) !== undefined)
-    throw new TypeError(`its schema has ${branch} in itself, which has no end`);
-  names.set(`open ${branch}`, object);
-  const fields = object.fields!.map((field) => ({ ...field, shape: shapeOf(field.type, names, namespace) }));
-  names.delete(`open ${branch}`);
-  const known = new Set(fields.map(({ name }) => name));
-  return {
-    branch,
-    schema: {
-      type: 'struct',
-      name: branch,
-      ...(object.doc === undefined ? {} : { doc: object.doc }),
-      fields: fields.map(({ name, shape, default: value }) => ({
-        ...shape.schema,
-        field: name,
-        ...(value === undefined || value === null ? {} : { default: value }),
-      })),
-    },
-    read: (value) =>
-      Object.fromEntries(
-        fields.map(({ name, shape }) => [name, shape.read((value as Record<string, unknown>)[name])]),
-      ),
-    write(value) {
-      if (typeof value !== 'object' || value === null) return value;
-      const unknown = Object.keys(value).find((name) => !known.has(name));
-      // Avro would leave it out without a word.
-      if (unknown !== undefined)
-        throw new TypeError(`it has a field "${unknown}", and its schema ${branch} has none`);
-      return Object.fromEntries(
-        fields.flatMap(({ name, shape, default: missing }) => {
-          const given = (value as Record<string, unknown>)[name];
-          return given === undefined && missing !== undefined ? [] : [[name, shape.write(given)]];
-        }),
-      );
-    },
-  };
-}
-
-function unionShape(
-  branches: readonly AvroSchema[],
-  names: Map<string, AvroObject>,
-  namespace: string,
-): Shape {
-  const shapes = branches.filter((each) => each !== 'null').map((each) => shapeOf(each, names, namespace));
-  const optional = shapes.length < branches.length;
-  const wrapped = (shape: Shape, value: unknown): unknown => ({ [shape.branch]: shape.write(value) });
-  const [only] = shapes;
-  if (shapes.length === 1 && only !== undefined)
-    return {
-      branch: '',
-      schema: optional ? { ...only.schema, optional } : only.schema,
-      read: (value) => (value === null ? null : only.read((value as Record<string, unknown>)[only.branch])),
-      write: (value) => (value === null || value === undefined ? null : wrapped(only, value)),
-    };
-  const fieldOf = (shape: Shape): string => shape.branch.slice(shape.branch.lastIndexOf('.') + 1);
-  return {
-    branch: '',
-    schema: {
-      type: 'struct',
-      name: 'io.confluent.connect.avro.Union',
-      ...(optional ? { optional } : {}),
-      fields: shapes.map((shape) => ({ ...shape.schema, optional: true, field: fieldOf(shape) })),
-    },
-    read(value) {
-      if (value === null) return null;
-      const all = value as Record<string, unknown>;
-      return Object.fromEntries(
-        shapes.map((shape) => [fieldOf(shape), shape.branch in all ? shape.read(all[shape.branch]) : null]),
-      );
-    },
-    write(value) {
-      if (value === null || value === undefined) return null;
-      const shape = shapes.find(
-        (each) => ((value as Record<string, unknown>)[fieldOf(each)] ?? null) !== null,
-      );
-      return shape === undefined ? value : wrapped(shape, (value as Record<string, unknown>)[fieldOf(shape)]);
-    },
-  };
-}
-
-/** Times by their logical types, with the ms of their unit. Those in microseconds stay numbers: a Date has no room for them. */
-const TIMES: Readonly<Record<string, readonly [name: string, unit: number]>> = {
-  'timestamp-millis': [TIMESTAMP, 1],
-  'time-millis': [TIME, 1],
-  date: [DATE, 86_400_000],
-};
-const TYPES: Readonly<Record<string, DataSchema['type']>> = {
-  int: 'int32',
-  long: 'int64',
-  float: 'float',
-  double: 'double',
-  boolean: 'boolean',
-  string: 'string',
-  enum: 'string',
-  bytes: 'bytes',
-  fixed: 'bytes',
-  null: 'string',
-};
-
-function plainShape(type: string, { logicalType = '', scale = 0 }: Partial<AvroObject>): Shape {
-  const schema: DataSchema = { type: TYPES[type] ?? 'string' };
-  const time = TIMES[logicalType];
-  if (time !== undefined) {
-    const [name, unit] = time;
-    return {
-      branch: type,
-      schema: { ...schema, name, version: 1 },
-      read: (value) => new Date(Number(value) * unit),
-      write: (value) => (value instanceof Date ? Math.floor(value.getTime() / unit) : value),
-    };
+  constructor(replaceNull: boolean) {
+    this.#replaceNull = replaceNull;
   }
-  if (logicalType === 'decimal')
-    return {
-      branch: type,
-      schema: { type: 'bytes', name: DECIMAL, version: 1, parameters: { scale: String(scale) } },
-      read: (value) => fromUnscaled(bigIntFromBytes(value as Uint8Array), scale),
-      write: (value) =>
-        typeof value === 'number' || value instanceof ExactNumber
-          ? bigIntToBytes(toUnscaled(value, scale))
-          : value,
-    };
-  if (type === 'float')
-    return { branch: type, schema, read: (value) => shortestFloat32(value as number), write: same };
-  if (schema.type !== 'bytes') return { branch: type, schema, read: same, write: same };
-  return {
-    branch: type,
-    schema,
-    read: same,
-    write: (value) => (value instanceof Uint8Array ? Buffer.from(value) : value),
-  };
+
+  encode(type: AvroType, value: unknown, source: DataSchema | undefined): Uint8Array {
+    this.#value(type, value, source, 0);
+    return this.#output.finish();
+  }
+
+  #value(type: AvroType, given: unknown, source: DataSchema | undefined, depth: number): void {
+    checkDepth(depth);
+    const value = withDefault(given, source, this.#replaceNull);
+    switch (type.kind) {
+      case 'record':
+        return this.#record(type, value, source, depth + 1);
+      case 'union':
+        return this.#union(type, value, source, depth);
+      case 'array':
+        return this.#block(value, (item) =>
+          this.#value(type.items, item, partSource(source, 'items'), depth + 1),
+        );
+      case 'map':
+        return this.#block(entriesOf(value), (entry) => {
+          const [key, each] = entry as readonly [unknown, unknown];
+          this.#value(type.keys, key, partSource(source, 'keys'), depth + 1);
+          this.#value(type.values, each, partSource(source, 'values'), depth + 1);
+        });
+      default:
+        return this.#scalar(type, adaptScalar(value, source, type.schema));
+    }
+  }
+
+  #record(type: AvroRecord, value: unknown, source: DataSchema | undefined, depth: number): void {
+    const struct = requireFields(value, type.fields, type.name);
+    for (const [name, field] of type.fields)
+      try {
+        const given = getField(struct, name);
+        if (given === undefined)
+          this.#value(field.type, defaultValue(field.type, field.default), undefined, depth);
+        else this.#value(field.type, given, fieldSource(source, name), depth);
+      } catch (error) {
+        throw atField(name, error);
+      }
+  }
+
+  #union(type: AvroUnion, value: unknown, source: DataSchema | undefined, depth: number): void {
+    if (value === null || value === undefined) {
+      if (type.nullIndex < 0) throw mismatch('a value of a union without null', null);
+      return this.#output.long(type.nullIndex);
+    }
+    const only = onlyBranch(type);
+    if (only !== undefined) {
+      this.#output.long(type.branches.indexOf(only));
+      return this.#value(only, value, source, depth);
+    }
+    const set = isPlainObject(value)
+      ? Object.entries(value).filter(([, each]) => (each ?? null) !== null)
+      : [];
+    const [name = '', member] = set[0] ?? [];
+    const index = set.length === 1 ? type.members.get(name) : undefined;
+    if (index === undefined)
+      throw mismatch(
+        `a struct with exactly one of the fields ${[...type.members.keys()].slice(0, 10).join(', ')}`,
+        value,
+      );
+    this.#output.long(index);
+    return this.#value(type.branches[index]!, member, fieldSource(source, name), depth + 1);
+  }
+
+  #block(items: unknown, writeItem: (item: unknown) => void): void {
+    if (Array.isArray(items) && items.length > 0) this.#output.long(items.length);
+    mapItems(items, writeItem);
+    this.#output.long(0);
+  }
+
+  #scalar(type: AvroScalar, value: unknown): void {
+    const output = this.#output;
+    switch (type.kind) {
+      case 'null':
+        if (value !== null) throw mismatch('null', value);
+        return;
+      case 'boolean':
+        return output.boolean(value as boolean);
+      case 'int':
+      case 'long':
+        return output.long(isTime(type.schema) ? temporalCount(type.schema, value) : toBigInt(value));
+      case 'float':
+        return output.float(value as number);
+      case 'double':
+        return output.double(value as number);
+      case 'string':
+        return output.bytes(encodeUtf8(value as string));
+      case 'enum': {
+        const index = type.symbols!.indexOf(value as string);
+        if (index < 0) throw mismatch(`a symbol of the enum ${type.name}`, value);
+        return output.long(index);
+      }
+      case 'bytes':
+        return output.bytes(bytesOf(type, value));
+      default:
+        return output.fixed(bytesOf(type, value));
+    }
+  }
+}
+
+function bytesOf({ schema, size, precision }: AvroScalar, value: unknown): Uint8Array {
+  if (isDecimal(schema)) {
+    const unscaled = toUnscaled(value, scaleOf(schema));
+    if (precision !== undefined && String(unscaled).replace('-', '').length > precision)
+      throw new DataError(`An Avro decimal with precision ${precision} cannot hold ${describeValue(value)}.`);
+    return bigIntToBytes(unscaled, size);
+  }
+  if (typeof value === 'string') {
+    if (!UUID.test(value)) throw mismatch('a UUID', value);
+    return Buffer.from(value.replaceAll('-', ''), 'hex');
+  }
+  if (size !== undefined && (value as Uint8Array).length !== size) throw mismatch(`${size} bytes`, value);
+  return value as Uint8Array;
 }

@@ -1,73 +1,132 @@
-// An Avro schema for data that a source describes, as Confluent's converter makes it.
+// Generates the Avro schema for a DataSchema, as Confluent's AvroConverter does. avro-type.ts is the inverse.
 
-import { hasDefault } from '../../data/conform.ts';
-import { DATE, type DataSchema, DECIMAL, TIME, TIMESTAMP } from '../../data/schema.ts';
+import { defaultOf, hasDefault } from '../../data/conform.ts';
+import { DataError } from '../../data/data-error.ts';
+import { AVRO_PREFIX, JSON_TEXT, logicalTypeOf } from '../../data/logical-type.ts';
+import { toPayload } from '../../data/payload.ts';
+import type { DataSchema, FieldSchema, SchemaType } from '../../data/schema.ts';
+import { CONNECT_LOGICAL_TYPES, MAP_ENTRY } from './avro-type.ts';
+import { toConnectAttributes } from './connect-attributes.ts';
 
-const TYPES: Readonly<Partial<Record<DataSchema['type'], string>>> = {
+const TYPES: Readonly<Partial<Record<SchemaType, string>>> = {
   int8: 'int',
   int16: 'int',
   int32: 'int',
   int64: 'long',
 };
-const LOGICAL: Readonly<Record<string, string>> = {
-  [TIMESTAMP]: 'timestamp-millis',
-  [TIME]: 'time-millis',
-  [DATE]: 'date',
-};
-const NAMESPACE = 'io.confluent.connect.avro';
+const DEFAULT_NAME = 'io.confluent.connect.avro.ConnectDefault';
+/** Avro requires a precision. This is Confluent's choice for decimals that declare none. */
+const DEFAULT_PRECISION = 64;
+const NAME = /^[A-Za-z_]\w*$/;
+const RESERVED_NAME = /^(?:null|boolean|int|long|float|double|bytes|string|record|enum|array|map|fixed)$/;
 
-/** @throws TypeError when Avro has no such data */
-export function avroSchemaFor(schema: DataSchema): unknown {
-  const names = new Set<string>();
-  const convert = (each: DataSchema): unknown => {
-    const type = bare(each);
-    // The first type of a union is that of the default.
-    return each.optional === true ? (hasDefault(each) ? [type, 'null'] : ['null', type]) : type;
-  };
-  const bare = (each: DataSchema): unknown => {
-    const { type, name, items, keys, values } = each;
-    switch (type) {
-      case 'struct':
-        return record(each);
-      case 'array':
-        return { type: 'array', items: convert(items!) };
-      case 'map':
-        if (keys!.type !== 'string') throw new TypeError('Avro has no maps whose keys are not text');
-        return { type: 'map', values: convert(values!) };
-      default: {
-        if (name === DECIMAL)
-          return {
-            type: 'bytes',
-            logicalType: 'decimal',
-            precision: 64,
-            scale: Number(each.parameters?.['scale'] ?? 0),
-          };
-        const plain = TYPES[type] ?? type;
-        return name !== undefined && name in LOGICAL ? { type: plain, logicalType: LOGICAL[name] } : plain;
-      }
+/**
+ * Returns the JSON of an Avro schema.
+ *
+ * @param metadata whether to add the `connect.*` attributes (`connect.meta.data`)
+ * @throws DataError if a field name is not valid in Avro
+ */
+export function avroSchemaFor(schema: DataSchema, metadata = true): unknown {
+  return new AvroSchemaBuilder(metadata).typeOf(schema);
+}
+
+class AvroSchemaBuilder {
+  readonly #metadata: boolean;
+  /** The definitions of the records so far, by name. Avro allows each name to be defined once. */
+  readonly #records = new Map<string, string>();
+
+  constructor(metadata: boolean) {
+    this.#metadata = metadata;
+  }
+
+  typeOf(schema: DataSchema): unknown {
+    const type = this.#required(schema);
+    if (schema.optional !== true) return type;
+    // Before Avro 1.12, a default must match the first branch.
+    return defaultJson(schema) === undefined ? ['null', type] : [type, 'null'];
+  }
+
+  #required(schema: DataSchema): unknown {
+    const { type, keys, values } = schema;
+    if (type === 'json') return this.#required({ type: 'string', name: JSON_TEXT, version: 1 });
+    const attributes = this.#metadata ? toConnectAttributes(schema) : {};
+    if (type === 'struct') return this.#record(schema, schema.name ?? DEFAULT_NAME, attributes);
+    if (type === 'array') return { type, items: this.typeOf(schema.items!), ...attributes };
+    if (type === 'map') {
+      const native = keys!.type === 'string' && keys!.optional !== true && keys!.name === undefined;
+      if (native) return { type, values: this.typeOf(values!), ...attributes };
+      const entry: DataSchema = {
+        type: 'struct',
+        fields: [
+          { ...keys!, field: 'key' },
+          { ...values!, field: 'value' },
+        ],
+      };
+      return {
+        type: 'array',
+        items: this.#record(entry, MAP_ENTRY, { 'connect.internal.type': 'MapEntry' }),
+        ...attributes,
+      };
     }
-  };
-  const record = ({ name, doc, fields }: DataSchema): unknown => {
-    const wanted = name ?? `${NAMESPACE}.ConnectDefault`;
-    let free = wanted;
-    for (let number = 2; names.has(free); number++) free = `${wanted}${number}`;
-    names.add(free);
-    const dot = free.lastIndexOf('.');
+    const narrow = type === 'int8' || type === 'int16' ? { 'connect.type': type } : {};
+    const all = { type: TYPES[type] ?? type, ...narrow, ...logicalAttributes(schema), ...attributes };
+    return Object.values(all).filter((each) => each !== undefined).length === 1 ? all.type : all;
+  }
+
+  #record(schema: DataSchema, wanted: string, attributes: Record<string, unknown>): unknown {
+    const definition = JSON.stringify([schema.fields, attributes]);
+    const base = wanted.split('.').map(validName).join('.');
+    let name = base;
+    for (let suffix = 2; this.#records.has(name); suffix++) {
+      if (this.#records.get(name) === definition) return name;
+      name = `${base}${suffix}`;
+    }
+    this.#records.set(name, definition);
+    const dot = name.lastIndexOf('.');
     return {
       type: 'record',
-      name: free.slice(dot + 1),
-      ...(dot < 0 ? {} : { namespace: free.slice(0, dot) }),
-      ...(doc === undefined ? {} : { doc }),
-      fields: fields!.map((field) => ({
-        name: field.field,
-        type: convert(field),
-        ...(hasDefault(field)
-          ? { default: field.default }
-          : field.optional === true
-            ? { default: null }
-            : {}),
-      })),
+      name: name.slice(dot + 1),
+      // Without the empty namespace, a nested record would inherit that of its parent.
+      namespace: dot < 0 && this.#records.size === 1 ? undefined : name.slice(0, Math.max(0, dot)),
+      doc: schema.doc,
+      fields: schema.fields!.map((field) => this.#field(field)),
+      ...attributes,
     };
-  };
-  return convert(schema);
+  }
+
+  #field(field: FieldSchema): unknown {
+    if (!NAME.test(field.field))
+      throw new DataError('Avro does not allow this field name. Rename it with the ReplaceField transform.', {
+        path: [field.field],
+      });
+    const fallback = defaultJson(field) ?? (field.optional === true ? null : undefined);
+    return { name: field.field, type: this.typeOf(field), doc: field.doc, default: fallback };
+  }
+}
+
+/** The original name stays in `connect.name`. */
+function validName(part: string): string {
+  const name = part.replaceAll(/\W/g, '_');
+  return NAME.test(name) && !RESERVED_NAME.test(name) ? name : `_${name}`;
+}
+
+function logicalAttributes(schema: DataSchema): Record<string, unknown> {
+  const logical = logicalTypeOf(schema);
+  if (logical === undefined) return {};
+  if (logical.kind === 'decimal') {
+    const { scale = 0, precision = DEFAULT_PRECISION } = logical;
+    // Avro's decimal has no negative scale, so only the Connect attributes can describe one.
+    if (scale < 0) return toConnectAttributes(schema);
+    return { logicalType: 'decimal', precision: Math.max(precision, scale), scale };
+  }
+  if (schema.name!.startsWith(AVRO_PREFIX)) return { logicalType: schema.name!.slice(AVRO_PREFIX.length) };
+  return { logicalType: CONNECT_LOGICAL_TYPES.entries().find(([, name]) => name === schema.name)?.[0] };
+}
+
+/** Returns a scalar's default in Avro's JSON encoding, or undefined. */
+function defaultJson(schema: DataSchema): unknown {
+  if (!hasDefault(schema) || ['array', 'map', 'struct', 'json'].includes(schema.type)) return undefined;
+  const payload = toPayload(schema, defaultOf(schema));
+
+  return schema.type === 'bytes' ? Buffer.from(payload as string, 'base64').toString('latin1') : payload;
 }

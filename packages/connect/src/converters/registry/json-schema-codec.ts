@@ -1,83 +1,105 @@
-// JSON with a schema in a registry. The schema says what is allowed: what a source sends is held against it, what was read counts as it is.
+// Decodes and encodes JSON with a registered JSON Schema. json-schema-type.ts describes the mapping to the data
+// model.
+//
+// Invariants: written values are validated. Read values are validated only on request, as in Confluent's
+// converter (`json.fail.invalid.schema`).
 
-import { Validator, type Schema } from '@cfworker/json-schema';
-import { parseJson } from '../../data/json.ts';
-import { isTime } from '../../data/logical-type.ts';
-import { READABLE, toPayload } from '../../data/payload.ts';
-import { type Data, type DataSchema, DECIMAL } from '../../data/schema.ts';
-import type { Codec, SchemaFormat } from './registry-converter.ts';
+import { type Schema, type SchemaDraft, Validator } from '@cfworker/json-schema';
+import { fromPayload } from '../../data/conform.ts';
+import { DataError } from '../../data/data-error.ts';
+import { parseJson, parseJsonBytes } from '../../data/json.ts';
+import { ValueBudget } from '../../data/limits.ts';
+import { READABLE, stringifyJson } from '../../data/payload.ts';
+import { isPlainObject } from '../../data/schema.ts';
+import { SchemaCache } from '../schema-cache.ts';
+import { JsonSchemaReader, jsonSchemaFor, widen } from './json-schema-type.ts';
+import { expandSchema } from './record-nesting.ts';
+import type { SchemaFormat } from './registry-converter.ts';
 import type { RegisteredSchema } from './schema-registry.ts';
+import { adaptValue } from './source-value.ts';
 
-const decoder = new TextDecoder('utf-8', { fatal: true });
-const encoder = new TextEncoder();
+export interface JsonSchemaOptions {
+  /** Whether decimals are written as numbers instead of base64. Default: false. */
+  readonly plainDecimals?: boolean;
+  /** Whether null is written as the schema's default. Default: false. */
+  readonly replaceNull?: boolean;
+  /** Whether read values are validated. Default: false. */
+  readonly validateOnRead?: boolean;
+}
 
-export const jsonSchemaFormat: SchemaFormat = {
-  codecOf: jsonSchemaCodec,
-  schemaFor: (schema) =>
-    JSON.stringify({ $schema: 'http://json-schema.org/draft-07/schema#', ...jsonSchemaFor(schema) }),
-};
-
-function jsonSchemaCodec({ text, references }: RegisteredSchema): Codec {
-  const validator = new Validator(JSON.parse(text) as Schema, '7', false);
-  for (const { name, text: schema } of references) validator.addSchema(JSON.parse(schema) as Schema, name);
+export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat {
+  const { plainDecimals = false, replaceNull = false, validateOnRead = false } = options;
+  const widened = new SchemaCache(1000);
   return {
-    read: (bytes): Data => ({ schema: undefined, value: parseJson(decoder.decode(bytes)) }),
-    write({ schema, value }) {
-      const written = JSON.stringify(toPayload(schema, value, READABLE));
-      const { valid, errors } = validator.validate(JSON.parse(written));
-      if (valid) return encoder.encode(written);
-      const [first] = errors.slice(-1);
-      throw new TypeError(`it is not what its schema says: ${first!.instanceLocation}: ${first!.error}`);
+    schemaFor: (schema) =>
+      JSON.stringify({
+        $schema: 'http://json-schema.org/draft-07/schema#',
+        ...jsonSchemaFor(schema, plainDecimals),
+      }),
+    codecOf(registered) {
+      const document = parseJson(registered.text);
+      const references = new Map(registered.references.map(({ name, text }) => [name, parseJson(text)]));
+      const { schema: declared } = expandSchema((nesting) =>
+        new JsonSchemaReader(references, nesting).schemaOf(document, document),
+      );
+      const validate = lazyValidator(registered);
+      // Other schemas describe times as text, if at all.
+      const fromConnect = registered.text.includes('"connect.type"');
+      return {
+        read(bytes) {
+          const value = parseJsonBytes(bytes);
+          if (validateOnRead) validate(JSON.stringify(value));
+          const wider = widen(declared, value);
+          if (wider.type === 'json') return { schema: undefined, value };
+          const schema = wider === declared ? declared : widened.get(JSON.stringify(wider), () => wider);
+          return { schema, value: fromPayload(schema, value, false, new ValueBudget(bytes.length)) };
+        },
+        write({ schema, value }) {
+          const text =
+            fromConnect && schema !== undefined
+              ? stringifyJson(adaptValue(value, schema, declared, replaceNull), declared, { plainDecimals })
+              : stringifyJson(value, schema, { ...READABLE, replaceNull });
+          validate(text);
+          return Buffer.from(text);
+        },
+      };
     },
   };
 }
 
-const NUMBERS: Readonly<Partial<Record<DataSchema['type'], string>>> = {
-  int8: 'integer',
-  int16: 'integer',
-  int32: 'integer',
-  int64: 'integer',
-  float: 'number',
-  double: 'number',
-};
-
-function jsonSchemaFor(schema: DataSchema): Schema {
-  const { type, name, doc, optional, fields, items, keys, values } = schema;
-  const title = {
-    ...(name === undefined ? {} : { title: name }),
-    ...(doc === undefined ? {} : { description: doc }),
+/** Returns a function that throws a DataError if JSON text violates the schema. Most sinks never call it. */
+function lazyValidator({ text, references }: RegisteredSchema): (json: string) => void {
+  let validator: Validator | undefined;
+  const firstError = (json: string): string | undefined => {
+    if (validator === undefined) {
+      const schema = JSON.parse(text) as Schema;
+      const created = new Validator(schema, draftOf(schema), true);
+      for (const reference of references)
+        created.addSchema(JSON.parse(reference.text) as Schema, reference.name);
+      validator = created;
+    }
+    // The validator uses `in`, which would find inherited properties such as `constructor`.
+    const instance: unknown = JSON.parse(json, (_, each: unknown): unknown =>
+      isPlainObject(each) ? Object.setPrototypeOf(each, null) : each,
+    );
+    const error = validator.validate(instance).errors.at(-1);
+    return error === undefined ? undefined : `${error.instanceLocation}: ${error.error}`;
   };
-  const orNull = (is: string): Schema => ({
-    type: (optional === true ? [is, 'null'] : is) as NonNullable<Schema['type']>,
-  });
-  switch (type) {
-    case 'struct':
-      return {
-        ...title,
-        ...orNull('object'),
-        properties: Object.fromEntries(fields!.map((field) => [field.field, jsonSchemaFor(field)])),
-        required: fields!.filter((field) => field.optional !== true).map((field) => field.field),
-        additionalProperties: false,
-      };
-    case 'array':
-      return { ...orNull('array'), items: jsonSchemaFor(items!) };
-    case 'map':
-      return keys!.type === 'string'
-        ? { ...orNull('object'), additionalProperties: jsonSchemaFor(values!) }
-        : {
-            ...orNull('array'),
-            items: { type: 'array', items: [jsonSchemaFor(keys!), jsonSchemaFor(values!)] },
-          };
-    default:
-      return {
-        ...title,
-        ...orNull(
-          isTime(schema)
-            ? 'string'
-            : name === DECIMAL
-              ? 'number'
-              : (NUMBERS[type] ?? (type === 'boolean' ? type : 'string')),
-        ),
-      };
-  }
+  return (json) => {
+    let message: string | undefined;
+    try {
+      message = firstError(json);
+    } catch (error) {
+      throw new DataError(`The value cannot be validated: ${(error as Error).message.slice(0, 300)}`, {
+        cause: error,
+      });
+    }
+    if (message !== undefined)
+      throw new DataError(`The value violates its JSON Schema at ${message.slice(0, 300)}`);
+  };
+}
+
+function draftOf({ $schema }: Schema): SchemaDraft {
+  if ($schema?.includes('draft-04') === true) return '4';
+  return (['2019-09', '2020-12'] as const).find((draft) => $schema?.includes(draft) === true) ?? '7';
 }

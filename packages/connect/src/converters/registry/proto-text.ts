@@ -1,8 +1,11 @@
-// A .proto file for data that a source describes. Fields are numbered in their order: new ones belong at the end.
+// Generates a proto3 file for a struct schema. Fields are numbered in order, so a compatible change adds
+// fields at the end. Types that Protobuf lacks are described in `confluent.field_meta` options.
 
-import { type DataSchema, DECIMAL, TIMESTAMP } from '../../data/schema.ts';
+import { atField, DataError } from '../../data/data-error.ts';
+import { JSON_TEXT, logicalTypeOf } from '../../data/logical-type.ts';
+import { DATE, type DataSchema, type SchemaType, TIME } from '../../data/schema.ts';
 
-const TYPES: Readonly<Partial<Record<DataSchema['type'], string>>> = {
+const SCALARS: Readonly<Partial<Record<SchemaType, string>>> = {
   int8: 'int32',
   int16: 'int32',
   int32: 'int32',
@@ -13,47 +16,103 @@ const TYPES: Readonly<Partial<Record<DataSchema['type'], string>>> = {
   string: 'string',
   bytes: 'bytes',
 };
-const TIME = 'google.protobuf.Timestamp';
+const IMPORTS = {
+  'google.protobuf.Timestamp': 'google/protobuf/timestamp.proto',
+  'google.type.Date': 'google/type/date.proto',
+  'google.type.TimeOfDay': 'google/type/timeofday.proto',
+  'confluent.type.Decimal': 'confluent/type/decimal.proto',
+} as const;
+const NAME = /^[A-Za-z_]\w*$/;
 
-/** @throws TypeError when Protobuf has no such data */
+interface FieldType {
+  readonly type: string;
+  readonly parameters?: Readonly<Record<string, string | number | undefined>>;
+}
+
+/** @throws DataError if Protobuf cannot describe the schema */
 export function protoFor(schema: DataSchema): string {
   if (schema.type !== 'struct')
-    throw new TypeError('Protobuf has messages alone: the value has to be an object');
-  const name = schema.name ?? 'ConnectDefault';
-  const dot = name.lastIndexOf('.');
-  const body = messageText(schema, name.slice(dot + 1));
+    throw new DataError(
+      `Protobuf requires a struct, but found ${schema.type}. Use the HoistField transform.`,
+    );
+  const parts = (schema.name ?? 'ConnectDefault')
+    .split('.')
+    .map((part) => part.replaceAll(/\W|^(?=\d|$)/g, '_'));
+  const imports = new Set<string>();
+  const message = messageLines(schema, parts.pop()!, imports);
   return [
     'syntax = "proto3";',
-    ...(dot < 0 ? [] : [`package ${name.slice(0, dot)};`]),
-    ...(body.includes(TIME) ? ['import "google/protobuf/timestamp.proto";'] : []),
-    body,
+    ...(parts.length === 0 ? [] : [`package ${parts.join('.')};`]),
+    ...[...imports].sort().map((path) => `import "${path}";`),
+    ...message,
   ].join('\n');
 }
 
-function messageText({ fields }: DataSchema, name: string): string {
-  const inner: string[] = [];
-  const typeOf = (schema: DataSchema, field: string): string => {
-    if (schema.name === TIMESTAMP) return TIME;
-    if (schema.name === DECIMAL) throw new TypeError(`Protobuf has no decimals: "${field}"`);
-    if (schema.type !== 'struct') {
-      const type = TYPES[schema.type];
-      if (type === undefined)
-        throw new TypeError(`Protobuf has no lists or maps in lists or maps: "${field}"`);
-      return type;
+function messageLines({ fields = [] }: DataSchema, name: string, imports: Set<string>): string[] {
+  const names = new Set(fields.map(({ field }) => field));
+  const nested: string[] = [];
+  const typeOf = (schema: DataSchema, field: string): FieldType => {
+    const scalar = scalarType(schema);
+    if (scalar !== undefined) {
+      if (scalar.type in IMPORTS) imports.add(IMPORTS[scalar.type as keyof typeof IMPORTS]);
+      return scalar;
     }
-    const own = `${field.charAt(0).toUpperCase()}${field.slice(1)}`;
-    inner.push(messageText(schema, own));
-    return own;
+    if (schema.type !== 'struct')
+      throw new DataError('Protobuf cannot nest an array or a map in another one.');
+    let type = `${field.charAt(0).toUpperCase()}${field.slice(1)}Message`;
+    while (names.has(type)) type += '_';
+    names.add(type);
+    nested.push(...messageLines(schema, type, imports));
+    return { type };
   };
-  const lines = fields!.map((field, at) => {
-    const { field: called, type, items, keys, values, optional } = field;
-    const written =
-      type === 'array'
-        ? `repeated ${typeOf(items!, called)}`
-        : type === 'map'
-          ? `map<${typeOf(keys!, called)}, ${typeOf(values!, called)}>`
-          : `${optional === true ? 'optional ' : ''}${typeOf(field, called)}`;
-    return `  ${written} ${called} = ${at + 1};`;
+  const lines = fields.map((field, index) => {
+    try {
+      if (!NAME.test(field.field))
+        throw new DataError(
+          'Protobuf does not allow this field name. Rename it with the ReplaceField transform.',
+        );
+      const { type, parameters = {} } = typeOf(field.items ?? field.values ?? field, field.field);
+      const options = Object.entries(parameters)
+        .filter(([, value]) => value !== undefined)
+        .map(([key, value]) => `{ key: "${key}", value: "${value}" }`);
+      if (options.length > 0) imports.add('confluent/meta.proto');
+      const meta =
+        options.length === 0 ? '' : ` [(confluent.field_meta) = { params: [${options.join(', ')}] }]`;
+      return `${declaration(field, type)} ${field.field} = ${index + 1}${meta};`;
+    } catch (error) {
+      throw atField(field.field, error);
+    }
   });
-  return [`message ${name} {`, ...inner, ...lines, '}'].join('\n');
+  return [`message ${name} {`, ...[...nested, ...lines].map((line) => `  ${line}`), '}'];
+}
+
+function declaration({ type, keys, optional }: DataSchema, valueType: string): string {
+  if (type === 'array') return `repeated ${valueType}`;
+  if (type !== 'map') return optional === true ? `optional ${valueType}` : valueType;
+  const key = logicalTypeOf(keys) === undefined ? SCALARS[keys!.type] : undefined;
+  if (key === undefined || !/^(?:int|bool|string)/.test(key))
+    throw new DataError('The keys of a Protobuf map must be integers, booleans or strings.');
+  return `map<${key}, ${valueType}>`;
+}
+
+/** Returns undefined for an array, a map or an ordinary struct. */
+function scalarType(schema: DataSchema): FieldType | undefined {
+  if (schema.type === 'json') return { type: 'string', parameters: { 'connect.name': JSON_TEXT } };
+  const logical = logicalTypeOf(schema);
+  if (logical?.kind === 'decimal')
+    return {
+      type: 'confluent.type.Decimal',
+      parameters: { precision: logical.precision, scale: logical.scale },
+    };
+  if (logical?.kind === 'timestamp' && logical.zoned) return { type: 'google.protobuf.Timestamp' };
+  if (schema.name === DATE) return { type: 'google.type.Date' };
+  if (schema.name === TIME || schema.name === 'google.type.TimeOfDay')
+    return { type: 'google.type.TimeOfDay' };
+  const type = SCALARS[schema.type];
+  if (type === undefined) return undefined;
+  const narrow = schema.type === 'int8' || schema.type === 'int16' ? schema.type : undefined;
+  return {
+    type,
+    parameters: { 'connect.type': narrow, 'connect.name': logical === undefined ? undefined : schema.name },
+  };
 }

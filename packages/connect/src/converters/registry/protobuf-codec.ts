@@ -1,194 +1,446 @@
-// Protobuf: a schema is the text of a .proto file, and in front of each message stands which of the file's it is:
+// Decodes and encodes Protobuf messages with the writer's schema. protobuf-type.ts describes the mapping to the
+// data model. The message is preceded by its position in the .proto file:
 //
-//     [1, 0]   the first message inside the second one, as a count and numbers; a single 0 for the first message of the file
+//     2, 1, 0    a count and indexes, as zigzag varints: the first message inside the second message
+//     0          the first message of the file
 //
-// Messages are objects; enums are their names, longs are whole, Timestamps are Dates. Fields of a `oneof` are optional fields.
+// protobufjs parses the schema and reads and writes the wire types. Its generated decoders are not used: they
+// allocate without a limit, and they confuse fields named like JavaScript properties with those properties.
+//
+// Invariants: every decoded field, including absent ones, is counted in the ValueBudget. Fields that the
+// writer's schema does not define are skipped, as the Protobuf specification requires.
 
 import protobuf from 'protobufjs';
-import { ExactNumber, shortestFloat32, fromBigInt } from '../../data/exact-number.ts';
-import { type Data, type DataSchema, TIMESTAMP } from '../../data/schema.ts';
+import { conform, mapItems } from '../../data/conform.ts';
+import { atField, DataError, describeValue, mismatch } from '../../data/data-error.ts';
+import { shortestFloat32, toBigInt } from '../../data/exact-number.ts';
+import { checkDepth, MAX_DEPTH, ValueBudget } from '../../data/limits.ts';
+import { isTime, temporalCount } from '../../data/logical-type.ts';
+import { READABLE, toPayload } from '../../data/payload.ts';
+import { type Data, type DataSchema, getField, setField } from '../../data/schema.ts';
+import { decodeUtf8, encodeUtf8 } from '../../data/utf8.ts';
 import { protoFor } from './proto-text.ts';
-import type { Codec, SchemaFormat } from './registry-converter.ts';
-import type { RegisteredSchema } from './schema-registry.ts';
+import { nestedMessages, originalName, parseProto } from './protobuf-imports.ts';
+import {
+  dataSchemaOf,
+  isNullable,
+  layoutOf,
+  messageOf,
+  type ProtoField,
+  type ProtoMessage,
+  type ProtoScalar,
+  type ProtoValue,
+} from './protobuf-type.ts';
+import { expandSchema, RecordNesting } from './record-nesting.ts';
+import type { SchemaFormat } from './registry-converter.ts';
+import {
+  adaptScalar,
+  entriesOf,
+  fieldSource,
+  partSource,
+  requireFields,
+  withDefault,
+} from './source-value.ts';
 
-export const protobufFormat: SchemaFormat = { codecOf: protobufCodec, schemaFor: protoFor };
+const LENGTH_DELIMITED = 2;
+const START_GROUP = 3;
+const END_GROUP = 4;
+const NO_BYTES = new Uint8Array(0);
 
-interface Shape {
+export interface ProtobufOptions {
+  /** Whether the fields of a oneof are fields of the message itself. Default: true. */
+  readonly flattenUnions?: boolean;
+  /** Whether null is written as the default of the value's own schema. Default: false. */
+  readonly replaceNull?: boolean;
+}
+
+interface Root {
+  readonly message: ProtoMessage;
   readonly schema: DataSchema;
-  readonly read: (value: unknown) => unknown;
-  readonly write: (value: unknown) => unknown;
+  readonly typedDepth: number;
 }
 
-const WELL_KNOWN_TIME = '.google.protobuf.Timestamp';
-/** Fields that were not written have their defaults, as everywhere with Protobuf. */
-const AS_OBJECT = { longs: String, enums: String, defaults: true } as const;
-
-function protobufCodec({ text, references }: RegisteredSchema): Codec {
-  const root = new protobuf.Root();
-  const parse = (source: string): protobuf.IParserResult => protobuf.parse(source, root, { keepCase: true });
-  for (const file of [...references.map((each) => each.text), text])
-    for (const name of parse(file).imports ?? []) {
-      const known = protobuf.common.get(name);
-      if (known?.nested !== undefined) root.addJSON(known.nested);
-    }
-  root.resolveAll();
-  // By itself: in `root` there are the messages of other files, too.
-  const own = protobuf.parse(text, new protobuf.Root(), { keepCase: true });
-  const messages = messagesOf(own.package === undefined ? own.root : own.root.lookup(own.package)!);
-  const shapes = new Map<string, { readonly type: protobuf.Type; readonly shape: Shape }>();
-  const at = (indexes: readonly number[]): { readonly type: protobuf.Type; readonly shape: Shape } => {
-    const key = indexes.join();
-    const known = shapes.get(key);
-    if (known !== undefined) return known;
-    let found: protobuf.Type | undefined;
-    for (const index of indexes) found = (found === undefined ? messages : messagesOf(found))[index];
-    if (found === undefined) throw new TypeError(`its schema has no message ${key}`);
-    const type = root.lookupType(found.fullName);
-    const made = { type, shape: messageShape(type, []) };
-    shapes.set(key, made);
-    return made;
-  };
+export function protobufFormat({
+  flattenUnions = true,
+  replaceNull = false,
+}: ProtobufOptions = {}): SchemaFormat {
   return {
-    read(bytes): Data {
-      const reader = protobuf.Reader.create(bytes);
-      const { type, shape } = at(readIndexes(reader));
-      const message = type.toObject(type.decode(reader), AS_OBJECT);
-      return { schema: shape.schema, value: shape.read(message) };
-    },
-    write({ value }) {
-      const { type, shape } = at([0]);
-      const message = shape.write(value) as Record<string, unknown>;
-      const wrong = type.verify(message);
-      if (wrong !== null) throw new TypeError(wrong);
-      // The first message of the file.
-      return Buffer.concat([new Uint8Array(1), type.encode(type.fromObject(message)).finish()]);
+    schemaFor: protoFor,
+    codecOf(registered) {
+      const messages = parseProto(registered);
+      const roots = new Map<protobuf.Type, Root>();
+      const rootOf = (type: protobuf.Type): Root => {
+        if (!roots.has(type)) {
+          const message = messageOf(type);
+          roots.set(type, {
+            message,
+            ...expandSchema((nesting) => dataSchemaOf(message, flattenUnions, nesting)),
+          });
+        }
+        return roots.get(type)!;
+      };
+      return {
+        read(bytes): Data {
+          const reader = protobuf.Reader.create(bytes);
+          const { message, schema, typedDepth } = rootOf(wireRead(() => readMessageType(reader, messages)));
+          const decoder = new Decoder(
+            new ValueBudget(bytes.length),
+            new RecordNesting(typedDepth),
+            flattenUnions,
+          );
+          return { schema, value: decoder.message(message, [bytes.subarray(reader.pos)], 0) };
+        },
+        write({ schema, value }) {
+          const index = Math.max(
+            0,
+            messages.findIndex(({ fullName }) => fullName.slice(1) === schema?.name),
+          );
+          const type = messages[index];
+          if (type === undefined) throw new DataError('The schema defines no message.');
+          const writer = protobuf.Writer.create();
+          if (index > 0) writer.sint32(1);
+          writer.sint32(index);
+          new Encoder(writer, flattenUnions, replaceNull).message(rootOf(type).message, value, schema, 0);
+          return writer.finish();
+        },
+      };
     },
   };
 }
 
-function messagesOf(parent: protobuf.ReflectionObject): readonly protobuf.Type[] {
-  return parent instanceof protobuf.Namespace
-    ? parent.nestedArray.filter((each): each is protobuf.Type => each instanceof protobuf.Type)
-    : [];
+/** Runs a function that uses protobufjs's reader, which throws plain errors for malformed input. */
+function wireRead<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof DataError) throw error;
+    throw new DataError(`Invalid Protobuf data: ${(error as Error).message}.`, { cause: error });
+  }
 }
 
-function readIndexes(reader: protobuf.Reader): readonly number[] {
+function readMessageType(reader: protobuf.Reader, messages: readonly protobuf.Type[]): protobuf.Type {
   const count = reader.sint32();
-  return count === 0 ? [0] : Array.from({ length: count }, () => reader.sint32());
+  if (count < 0 || count > MAX_DEPTH) throw new DataError(`Invalid Protobuf data: ${count} message indexes.`);
+  let type: protobuf.Type | undefined;
+  for (let level = 0; level < Math.max(count, 1); level++) {
+    const index = count === 0 ? 0 : reader.sint32();
+    type = (type === undefined ? messages : nestedMessages(type))[index];
+    if (type === undefined) throw new DataError(`The schema has no message with index ${index}.`);
+  }
+  return type!;
 }
 
-const TYPES: Readonly<Record<string, DataSchema['type']>> = {
-  double: 'double',
-  float: 'float',
-  int32: 'int32',
-  sint32: 'int32',
-  sfixed32: 'int32',
-  uint32: 'int64',
-  fixed32: 'int64',
-  int64: 'int64',
-  sint64: 'int64',
-  sfixed64: 'int64',
-  uint64: 'int64',
-  fixed64: 'int64',
-  bool: 'boolean',
-  string: 'string',
-  bytes: 'bytes',
-};
-const LONG = /64$/;
+function wireTypeOf(value: ProtoValue, delimited = false): number {
+  if (value.kind === 'scalar') return protobuf.types.basic[value.type];
+  return delimited ? START_GROUP : LENGTH_DELIMITED;
+}
 
-/** `above`: the messages around it. */
-function messageShape(type: protobuf.Type, above: readonly protobuf.Type[]): Shape {
-  if (type.fullName === WELL_KNOWN_TIME)
-    return {
-      schema: { type: 'int64', name: TIMESTAMP, version: 1 },
-      read(value) {
-        const { seconds, nanos } = value as { readonly seconds: string; readonly nanos: number };
-        return new Date(Number(seconds) * 1000 + Math.floor(nanos / 1_000_000));
-      },
-      write(value) {
-        if (!(value instanceof Date)) return value;
-        const seconds = Math.floor(value.getTime() / 1000);
-        return { seconds, nanos: (value.getTime() - seconds * 1000) * 1_000_000 };
-      },
-    };
-  if (above.includes(type))
-    throw new TypeError(`its schema has ${type.fullName.slice(1)} in itself, which has no end`);
-  const fields = type.fieldsArray.map((field) => ({
-    name: field.name,
-    shape: fieldShape(field, [...above, type]),
-  }));
-  const known = new Set(fields.map(({ name }) => name));
-  return {
-    schema: {
-      type: 'struct',
-      name: type.fullName.slice(1),
-      fields: fields.map(({ name, shape }) => ({ ...shape.schema, field: name })),
-    },
-    read: (value) =>
-      Object.fromEntries(
-        fields.map(({ name, shape }) => {
-          const given = (value as Record<string, unknown>)[name] ?? null;
-          return [name, given === null ? null : shape.read(given)];
-        }),
-      ),
-    write(value) {
-      if (typeof value !== 'object' || value === null) return value;
-      const unknown = Object.keys(value).find((name) => !known.has(name));
-      // Protobuf would leave it out without a word.
-      if (unknown !== undefined)
-        throw new TypeError(`it has a field "${unknown}", and its schema ${type.name} has none`);
-      return Object.fromEntries(
-        fields.flatMap(({ name, shape }) => {
-          const given = (value as Record<string, unknown>)[name] ?? null;
-          return given === null ? [] : [[name, shape.write(given)]];
-        }),
+/** The key and the value of a map entry, as the fields of a message. */
+function entryFields(field: ProtoField): ReadonlyMap<number, Pick<ProtoField, 'value'>> {
+  return new Map([
+    [1, { value: field.key! }],
+    [2, { value: field.value }],
+  ]);
+}
+
+type WireField = Pick<ProtoField, 'value'> & Partial<ProtoField>;
+
+class Decoder {
+  readonly #budget: ValueBudget;
+  readonly #nesting: RecordNesting;
+  readonly #flattenUnions: boolean;
+  /** Whether the current position is inside a `json` value. */
+  #untyped = false;
+
+  constructor(budget: ValueBudget, nesting: RecordNesting, flattenUnions: boolean) {
+    this.#budget = budget;
+    this.#nesting = nesting;
+    this.#flattenUnions = flattenUnions;
+  }
+
+  /** @param parts the occurrences of the message, which Protobuf merges */
+  message({ type, known }: ProtoMessage, parts: readonly Uint8Array[], depth: number): unknown {
+    checkDepth(depth + 1);
+    const { fields, byNumber } = layoutOf(type);
+    this.#budget.reserve(fields.length);
+    const found = wireRead(() => this.#scan(byNumber, parts));
+    const wasUntyped = this.#untyped;
+    if (known !== undefined) {
+      this.#untyped = false;
+      const value = known.decode(
+        [...byNumber].map(([number, field]) => this.#field(field, found.get(number), depth + 1)),
       );
-    },
-  };
+      this.#untyped = wasUntyped;
+      if (known.schema.type === 'bytes') this.#budget.reserveText(String(value).length);
+      return wasUntyped ? toPayload(known.schema, value, READABLE) : value;
+    }
+    const typed = !wasUntyped && this.#nesting.enter(type);
+    this.#untyped = !typed;
+    const struct = this.#struct(fields, found, depth + 1);
+    if (typed) this.#nesting.leave();
+    this.#untyped = wasUntyped;
+    return struct;
+  }
+
+  #struct(fields: readonly ProtoField[], found: ReadonlyMap<number, unknown[]>, depth: number): unknown {
+    const struct: Record<string, unknown> = {};
+    for (const field of fields)
+      try {
+        this.#budget.reserveText(field.name.length);
+        const union = this.#flattenUnions ? undefined : field.union;
+        if (union !== undefined && !Object.hasOwn(struct, union))
+          struct[union] = field.source.partOf!.fieldsArray.some(({ id }) => found.has(id)) ? {} : null;
+        const parent = union === undefined ? struct : (struct[union] as Record<string, unknown> | null);
+        if (parent !== null)
+          setField(parent, field.name, this.#field(field, found.get(field.source.id), depth));
+      } catch (error) {
+        throw atField(field.name, error);
+      }
+    return struct;
+  }
+
+  /** Returns the occurrences of each field by number: decoded scalars, and the bytes of messages. */
+  #scan(fields: ReadonlyMap<number, WireField>, parts: readonly Uint8Array[]): Map<number, unknown[]> {
+    const found = new Map<number, unknown[]>();
+    for (const part of parts)
+      for (const reader = protobuf.Reader.create(part); reader.pos < reader.len;) {
+        const tag = reader.tag();
+        const [number, wireType] = [tag >>> 3, tag & 7];
+        const field = fields.get(number);
+        if (field === undefined) {
+          reader.skipType(wireType, 0, number);
+          continue;
+        }
+        for (const { id } of field.source?.partOf?.fieldsArray ?? []) if (id !== number) found.delete(id);
+        const occurrences = found.get(number) ?? [];
+        found.set(number, occurrences);
+        this.#readField(reader, field, tag, occurrences);
+      }
+    return found;
+  }
+
+  #readField(reader: protobuf.Reader, { value, key, source }: WireField, tag: number, into: unknown[]): void {
+    const wireType = tag & 7;
+    const expected = key === undefined ? wireTypeOf(value, source?.delimited) : LENGTH_DELIMITED;
+    if (wireType === expected) {
+      // Views of bytes cost about as much memory as four other values.
+      this.#budget.reserve(
+        wireType === LENGTH_DELIMITED && source?.repeated === true && value.kind === 'message' ? 4 : 1,
+      );
+      if (wireType === START_GROUP) into.push(readGroup(reader, tag));
+      else
+        into.push(key === undefined && value.kind === 'scalar' ? readScalar(reader, value) : reader.bytes());
+    } else if (wireType === LENGTH_DELIMITED && value.kind === 'scalar' && source?.repeated === true) {
+      for (const packed = protobuf.Reader.create(reader.bytes()); packed.pos < packed.len;) {
+        this.#budget.reserve(1);
+        into.push(readScalar(packed, value));
+      }
+    } else
+      throw new DataError(
+        `Invalid Protobuf data: field ${tag >>> 3} has wire type ${wireType}, not ${expected}.`,
+      );
+  }
+
+  #field(field: ProtoField, occurrences: readonly unknown[] | undefined, depth: number): unknown {
+    const { source, key, value } = field;
+    if (key !== undefined) {
+      const entries = (occurrences ?? []).map((entry) => {
+        const found = wireRead(() => this.#scan(entryFields(field), [entry as Uint8Array]));
+        return [
+          this.#value(key, found.get(1), depth + 1),
+          this.#value(value, found.get(2), depth + 1),
+        ] as const;
+      });
+      if (key.type === 'string') return Object.fromEntries(entries as (readonly [string, unknown])[]);
+      return this.#untyped ? entries : new Map(entries);
+    }
+    if (source.repeated) return mapItems(occurrences ?? [], (each) => this.#value(value, [each], depth + 1));
+    if (occurrences !== undefined) return this.#value(value, occurrences, depth);
+    if (source.required) throw new DataError('Invalid Protobuf data: the required field is missing.');
+    if (source.options?.default !== undefined) return this.#value(value, [source.typeDefault], depth);
+    return isNullable(field) ? null : this.#value(value, undefined, depth);
+  }
+
+  /** Returns the zero value if there are no occurrences. */
+  #value(type: ProtoValue, occurrences: readonly unknown[] | undefined, depth: number): unknown {
+    if (type.kind === 'message') return this.message(type, (occurrences ?? []) as Uint8Array[], depth);
+    const value = scalarValue(type, occurrences?.at(-1));
+    if (type.enumeration !== undefined) this.#budget.reserveText((value as string).length);
+    if (type.type === 'bytes') this.#budget.reserve(4);
+    return this.#untyped ? toPayload(type.schema, value, READABLE) : value;
+  }
 }
 
-function fieldShape(field: protobuf.Field, above: readonly protobuf.Type[]): Shape {
-  field.resolve();
-  const one = valueShape(field, above);
-  if (field instanceof protobuf.MapField) {
-    const each = (convert: Shape['read']) => (value: unknown) =>
-      Object.fromEntries(Object.entries(value as object).map(([key, item]) => [key, convert(item)]));
-    return {
-      schema: { type: 'map', keys: { type: 'string' }, values: one.schema },
-      read: each(one.read),
-      write: each(one.write),
-    };
-  }
-  if (field.repeated) {
-    const each = (convert: Shape['read']) => (value: unknown) =>
-      Array.isArray(value) ? value.map(convert) : value;
-    return { schema: { type: 'array', items: one.schema }, read: each(one.read), write: each(one.write) };
-  }
-  const mayMiss = field.partOf !== null || field.resolvedType instanceof protobuf.Type;
-  return mayMiss ? { ...one, schema: { ...one.schema, optional: true } } : one;
+function readScalar(reader: protobuf.Reader, { type }: ProtoScalar): unknown {
+  return type === 'string' ? decodeUtf8(reader.bytes()) : reader[type]();
 }
 
-function valueShape({ resolvedType, type }: protobuf.Field, above: readonly protobuf.Type[]): Shape {
-  if (resolvedType instanceof protobuf.Type) return messageShape(resolvedType, above);
-  if (resolvedType instanceof protobuf.Enum) {
-    const { values } = resolvedType;
-    return {
-      schema: { type: 'string' },
-      read: String,
-      write: (value) => values[value as string] ?? value,
-    };
+/** Returns the bytes between the tags of a group. */
+function readGroup(reader: protobuf.Reader, tag: number): Uint8Array {
+  const start = reader.pos;
+  for (;;) {
+    const end = reader.pos;
+    const inner = reader.tag();
+    if (inner === tag - START_GROUP + END_GROUP) return reader.buf.subarray(start, end);
+    reader.skipType(inner & 7, 0, inner >>> 3);
   }
-  return {
-    schema: { type: TYPES[type]! },
-    read: LONG.test(type)
-      ? (value) => fromBigInt(BigInt(value as string))
-      : (value) => (type === 'float' ? shortestFloat32(value as number) : value),
-    write: (value) => (value instanceof ExactNumber ? halvesOf(BigInt(value.digits)) : value),
-  };
 }
 
-/** How protobufjs takes what no number can hold. */
-function halvesOf(value: bigint): object {
-  const half = (bits: bigint): number => Number(BigInt.asIntN(32, bits));
-  return { low: half(value), high: half(value >> 32n), unsigned: value > 2n ** 63n };
+/** Converts what protobufjs has read, or returns the zero value for undefined. */
+function scalarValue({ type, schema, enumeration }: ProtoScalar, raw: unknown): unknown {
+  if (enumeration !== undefined) {
+    const number = (raw ?? 0) as number;
+    return originalName(enumeration.valuesById[number] ?? String(number));
+  }
+  switch (type) {
+    case 'string':
+      return raw ?? '';
+    case 'bool':
+      return raw ?? false;
+    case 'bytes': {
+      const bytes = (raw ?? NO_BYTES) as Uint8Array;
+      return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
+    }
+    case 'float':
+      return shortestFloat32(Number(raw ?? 0));
+    case 'double':
+      return Number(raw ?? 0);
+    default:
+      // 64-bit integers are instances of Long.
+      return conform(
+        schema,
+        typeof raw === 'object' ? BigInt((raw as { toString(): string }).toString()) : (raw ?? 0),
+      );
+  }
+}
+
+/** In every method, `source` is the value's own schema, if it has one. */
+class Encoder {
+  readonly #writer: protobuf.Writer;
+  readonly #flattenUnions: boolean;
+  readonly #replaceNull: boolean;
+
+  constructor(writer: protobuf.Writer, flattenUnions: boolean, replaceNull: boolean) {
+    this.#writer = writer;
+    this.#flattenUnions = flattenUnions;
+    this.#replaceNull = replaceNull;
+  }
+
+  message(
+    { type, known }: ProtoMessage,
+    value: unknown,
+    source: DataSchema | undefined,
+    depth: number,
+  ): void {
+    checkDepth(depth + 1);
+    const { fields, byNumber } = layoutOf(type);
+    if (known !== undefined) {
+      const values = known.encode(adaptKnown(value, source, known.schema));
+      for (const [index, field] of [...byNumber.values()].entries())
+        this.#field(field, values[index], undefined, depth + 1);
+      return;
+    }
+    const unionOf = (field: ProtoField): string | undefined =>
+      this.#flattenUnions ? undefined : field.union;
+    const struct = requireFields(
+      value,
+      new Set(fields.map((field) => unionOf(field) ?? field.name)),
+      type.name,
+    );
+    const usedOneofs = new Set<protobuf.OneOf>();
+    for (const field of fields)
+      try {
+        const union = unionOf(field);
+        const { partOf } = field.source;
+        const parent =
+          union === undefined
+            ? struct
+            : requireFields(getField(struct, union) ?? {}, new Set(partOf!.oneof), union);
+        const own = fieldSource(union === undefined ? source : fieldSource(source, union), field.name);
+        const given = withDefault(getField(parent, field.name), own, this.#replaceNull);
+        if (partOf !== null && given !== null && given !== undefined) {
+          if (usedOneofs.has(partOf))
+            throw new DataError(`Another field of the oneof ${partOf.name} is set.`);
+          usedOneofs.add(partOf);
+        }
+        this.#field(field, given, own, depth + 1);
+      } catch (error) {
+        throw atField(field.name, error);
+      }
+  }
+
+  #field(field: ProtoField, value: unknown, source: DataSchema | undefined, depth: number): void {
+    const { id, repeated, required, delimited } = field.source;
+    if (value === undefined || value === null) {
+      if (required) throw new DataError('The field is required, but it is null or missing.');
+      if (value === null && !isNullable(field))
+        throw new DataError(
+          'Protobuf cannot store null in this field: a reader would see an empty or zero value.',
+        );
+    } else if (field.key !== undefined)
+      for (const [key, each] of entriesOf(value)) {
+        this.#writer.uint32(id * 8 + LENGTH_DELIMITED).fork();
+        this.#value(1, field.key, key, partSource(source, 'keys'), depth + 1);
+        this.#value(2, field.value, each, partSource(source, 'values'), depth + 1);
+        this.#writer.ldelim();
+      }
+    // Readers must accept both packed and unpacked repeated fields.
+    else if (repeated)
+      mapItems(value, (item) =>
+        this.#value(id, field.value, item, partSource(source, 'items'), depth + 1, delimited),
+      );
+    else this.#value(id, field.value, value, source, depth, delimited);
+  }
+
+  #value(
+    id: number,
+    type: ProtoValue,
+    value: unknown,
+    source: DataSchema | undefined,
+    depth: number,
+    delimited = false,
+  ): void {
+    const writer = this.#writer.uint32(id * 8 + wireTypeOf(type, delimited));
+    if (type.kind === 'scalar') return writeScalar(writer, type, value, source);
+    if (!delimited) writer.fork();
+    this.message(type, value, source, depth);
+    if (delimited) writer.uint32(id * 8 + END_GROUP);
+    else writer.ldelim();
+  }
+}
+
+function adaptKnown(value: unknown, source: DataSchema | undefined, target: DataSchema): unknown {
+  if (target.type === 'json') return toPayload(source, value, READABLE);
+  // A decimal without a declared scale takes a number as it is.
+  if (target.type === 'struct' && (source?.type !== 'struct' || value === null)) return value;
+  return adaptScalar(value, source, target);
+}
+
+function writeScalar(
+  writer: protobuf.Writer,
+  scalar: ProtoScalar,
+  given: unknown,
+  source: DataSchema | undefined,
+): void {
+  const { type, schema, enumeration } = scalar;
+  const value = adaptScalar(given, source, schema);
+  if (enumeration !== undefined) return void writer.int32(enumNumber(enumeration, value as string));
+  if (type === 'string' || type === 'bytes')
+    return void writer.bytes(typeof value === 'string' ? encodeUtf8(value) : (value as Uint8Array));
+  if (type === 'bool') return void writer.bool(value as boolean);
+  if (type === 'float' || type === 'double') return void writer[type](value as number);
+  const integer = isTime(schema) ? temporalCount(schema, value) : toBigInt(value);
+  const bits = type.endsWith('64') ? 64 : 32;
+  if (/^(?:uint|fixed)/.test(type) && BigInt.asUintN(bits, integer) !== integer)
+    throw new DataError(`The integer ${describeValue(value)} is outside the range of ${type}.`);
+  // protobufjs takes the halves of a 64-bit integer as an object.
+  const halves = { low: Number(BigInt.asIntN(32, integer)), high: Number(BigInt.asIntN(32, integer >> 32n)) };
+  writer[type]((bits === 64 ? halves : Number(integer)) as number);
+}
+
+function enumNumber({ values, name }: protobuf.Enum, symbol: string): number {
+  const number = Object.entries(values).find(([each]) => originalName(each) === symbol)?.[1];
+  if (number !== undefined) return number;
+  if (/^-?\d{1,9}$/.test(symbol)) return Number(symbol);
+  throw mismatch(`a value of the enum ${name}`, symbol);
 }

@@ -1,12 +1,10 @@
 // The converters against a small server that speaks the schema registry's API as Confluent documents it.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import { ExactNumber } from '../../data/exact-number.ts';
 import { type Data, type DataSchema, TIMESTAMP } from '../../data/schema.ts';
-import { checkSection } from '../../settings/check-section.ts';
 import { type Converter, ConverterWaits } from '../converter.ts';
-import { CONVERTERS } from '../known-converters.ts';
+import { openConverter } from '../../testing/open-converter.ts';
 import { startTestRegistry, type TestRegistry } from '../../testing/test-registry.ts';
 
 type RegistryName = 'avro' | 'protobuf' | 'json-schema';
@@ -16,23 +14,7 @@ function converter(
   { url }: TestRegistry,
   more: Readonly<Record<string, unknown>> = {},
 ): Converter {
-  const problems: string[] = [];
-  const definition = CONVERTERS.find((each) => each.name === name)!;
-  const given = Object.fromEntries(
-    Object.entries({ 'schema.registry.url': url, ...more }).map(([setting, value]) => [
-      `value.converter.${setting}`,
-      value,
-    ]),
-  );
-  const settings = checkSection(
-    'value.converter.',
-    definition,
-    given,
-    { of: 'test', providers: new Map() },
-    problems,
-  );
-  assert.deepEqual(problems, []);
-  return definition.open(settings, { part: 'value', byClass: false, clock: new SimulatedClock() });
+  return openConverter(name, { 'schema.registry.url': url, ...more });
 }
 
 const AT = new Date(1_766_221_200_123);
@@ -73,8 +55,8 @@ for (const name of ['avro', 'protobuf', 'json-schema'] as const)
     assert.deepEqual(registry.subjects, ['clicks-value']);
     const reading = converter(name, registry);
     const { value } = await reading.read(sent!, 'clicks');
-    // JSON has no points in time.
-    assert.deepEqual(value, name === 'json-schema' ? { ...VALUE, at: AT.toISOString() } : VALUE);
+    // A Protobuf Timestamp can hold nanoseconds, so it is read as text.
+    assert.deepEqual(value, name === 'protobuf' ? { ...VALUE, at: AT.toISOString() } : VALUE);
     const asked = registry.requests;
     assert.ok(!(reading.read(sent!, 'clicks') instanceof Promise));
     assert.equal(registry.requests, asked);
@@ -92,18 +74,15 @@ void test('the newest schema of the subject is for sources that say nothing abou
   const plain = converter('avro', registry);
   assert.throws(
     () => plain.write(data, 'clicks'),
-    /register a schema as clicks-value, and set "value.converter.use.latest.version" to true/,
+    /Register one under subject "clicks-value" and set value.converter.use.latest.version=true/,
   );
   const newest = converter('avro', registry, { 'use.latest.version': true });
   const sent = await newest.write({ schema: undefined, value: { page: '/', n: { int: 1 } } }, 'clicks');
   assert.deepEqual((await newest.read(sent!, 'clicks')).value, { page: '/', n: { int: 1, string: null } });
   const refused = async (value: unknown): Promise<unknown> =>
     newest.write({ schema: undefined, value }, 'clicks');
-  await assert.rejects(
-    refused({ page: '/', extra: 1 }),
-    /it has a field "extra", and its schema Click has none/,
-  );
-  await assert.rejects(refused({ page: 7 }), /"page" has to be string, and is 7/);
+  await assert.rejects(refused({ page: '/', extra: 1 }), /Field "extra": The schema Click has no such field/);
+  await assert.rejects(refused({ page: 7 }), /Field "page": Expected a string, but found 7/);
 });
 
 void test('messages of Protobuf are found by their numbers, in files that import others', async () => {
@@ -138,10 +117,7 @@ void test('a registry that is away is waited for; an unknown schema refuses the 
   await assert.rejects(read(1), ConverterWaits);
   registry.status = 200;
   assert.deepEqual(await read(1), { schema: { type: 'string' }, value: '' });
-  assert.throws(
-    () => of.read(Buffer.from('{}'), 'clicks'),
-    /does not begin with 0 and the number of a schema/,
-  );
+  assert.throws(() => of.read(Buffer.from('{}'), 'clicks'), /does not start with the magic byte 0/);
 });
 
 void test('logs in, and says which setting is wrong when it may not', async () => {
@@ -154,4 +130,45 @@ void test('logs in, and says which setting is wrong when it may not', async () =
     }).read(Buffer.from([0, 0, 0, 0, 1, 2, 97]), 'clicks');
   assert.deepEqual(await read('me:secret'), { schema: { type: 'string' }, value: 'a' });
   await assert.rejects(read('me:wrong'), { name: 'ConnectorFailure', message: /basic.auth.user.info/ });
+});
+
+void test('retries on the next URL, and fails the task if a URL is not a registry', async () => {
+  await using down = await startTestRegistry();
+  await using up = await startTestRegistry();
+  up.add('clicks-value', 'AVRO', '"string"');
+  const record = Buffer.from([0, 0, 0, 0, 1, 0]);
+  down.status = 404;
+  await assert.rejects(async () => converter('avro', down).read(record, 'clicks'), {
+    name: 'ConnectorFailure',
+  });
+  down.status = 408;
+  const both = openConverter('avro', { 'schema.registry.url': `${down.url},${up.url}` });
+  await assert.rejects(async () => both.read(record, 'clicks'), ConverterWaits);
+  assert.equal((await both.read(record, 'clicks')).value, '');
+});
+
+void test('fetches an invalid schema once, and rejects each of its records', async () => {
+  await using registry = await startTestRegistry();
+  registry.add('clicks-value', 'PROTOBUF', 'message {');
+  const protobuf = converter('protobuf', registry);
+  for (let attempt = 0; attempt < 2; attempt++)
+    await assert.rejects(async () => protobuf.read(Buffer.from([0, 0, 0, 0, 1, 0]), 'clicks'), {
+      name: 'DataError',
+      message: /Cannot use schema 1/,
+    });
+  assert.equal(registry.requests, 1);
+});
+
+void test('applies value.subject.name.strategy and use.schema.id', async () => {
+  await using registry = await startTestRegistry();
+  const strategy = 'io.confluent.kafka.serializers.subject.RecordNameStrategy';
+  const data = { schema: CLICK, value: VALUE };
+  const bytes = await converter('avro', registry, { 'value.subject.name.strategy': strategy }).write(
+    data,
+    'clicks',
+  );
+  assert.deepEqual(registry.subjects, ['shop.Click']);
+  const byId = converter('avro', registry, { 'auto.register.schemas': false, 'use.schema.id': 1 });
+  assert.deepEqual(await byId.write(data, 'other'), bytes);
+  assert.deepEqual(registry.subjects, ['shop.Click']);
 });

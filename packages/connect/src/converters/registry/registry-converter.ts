@@ -1,222 +1,170 @@
-// Converters whose records say by a number which schema they have:
+// A converter for Confluent's wire format, in which each record names its schema by id:
 //
-//     0 | number, 4 bytes | what the format makes of the data
+//     magic byte 0 | schema id, int32 | the data in the schema's format
 //
-// Must stay true: a record waits only for a schema that is seen for the first time.
+// Invariants: a record waits for the registry only if its schema is not cached. A failed request is not cached.
 
-import type { HttpTarget } from '../../connectors/http-request.ts';
-import { basicLogin } from '../../connectors/http-request.ts';
+import { DataError } from '../../data/data-error.ts';
 import { type Data, type DataSchema, remembered } from '../../data/schema.ts';
-import { choice, flag, optional, secret, text, urls, whole } from '../../settings/setting.ts';
-import { type Converter, type ConverterDefinition, defineConverter } from '../converter.ts';
-import { type RegisteredSchema, type RegistrySchemaType, SchemaRegistry } from './schema-registry.ts';
+import type { Converter } from '../converter.ts';
+import type { RegisteredSchema, RegistrySchemaType, SchemaRegistry } from './schema-registry.ts';
 
-/** Data as bytes by one registered schema, without the number in front. */
+/** Decodes and encodes the data of one registered schema, without the header. Both throw DataError. */
 export interface Codec {
   read(bytes: Uint8Array): Data;
-  /** @throws TypeError when the data has another form */
   write(data: Data): Uint8Array;
 }
 
 export interface SchemaFormat {
-  codecOf(schema: RegisteredSchema): Codec;
-  /** A schema for data that a source describes. */
+  /** Throws any error if the schema is invalid. */
+  codecOf(schema: Pick<RegisteredSchema, 'text' | 'references'>): Codec;
+  /** Returns the text of the schema to register for a source's data. @throws DataError */
   schemaFor(schema: DataSchema): string;
 }
 
-const STRATEGIES = ['topic', 'record', 'topic-record'] as const;
-const STRATEGY_CLASSES = Object.fromEntries(
-  (['TopicNameStrategy', 'RecordNameStrategy', 'TopicRecordNameStrategy'] as const).map((name, at) => [
-    `io.confluent.kafka.serializers.subject.${name}`,
-    STRATEGIES[at]!,
-  ]),
-);
-
-const SETTINGS = {
-  'schema.registry.url': urls('where the schema registry answers; the others are asked when one does not'),
-  'basic.auth.credentials.source': optional(
-    choice('where the login is: in basic.auth.user.info', ['USER_INFO']),
-  ),
-  'basic.auth.user.info': optional(secret(text('who logs in, as user:password'))),
-  'bearer.auth.credentials.source': optional(
-    choice('where the token is: in bearer.auth.token', ['STATIC_TOKEN']),
-  ),
-  'bearer.auth.token': optional(secret(text('a token in place of a login'))),
-  'auto.register.schemas': flag('whether a new schema is registered', { default: true }),
-  'use.latest.version': flag(
-    "whether records are written by the newest schema that the subject has, and not by the source's own",
-    { default: false },
-  ),
-  'subject.name.strategy': choice(
-    'under which subject schemas stand: that of the topic, of the name of the schema, or of both',
-    STRATEGIES,
-    {
-      default: 'topic',
-      others: STRATEGY_CLASSES,
-    },
-  ),
-  'request.timeout.ms': whole('ms that the registry may take to answer', { default: 10_000, min: 1 }),
-};
-
-/** Schemas that are known at the same time. */
-const MOST_SCHEMAS = 1000;
-const HEAD_BYTES = 5;
-
-export function registryConverter(
-  {
-    name,
-    type,
-    doc,
-    className,
-  }: {
-    readonly name: string;
-    readonly type: RegistrySchemaType;
-    readonly doc: string;
-    readonly className: string;
-  },
-  load: () => Promise<SchemaFormat>,
-): ConverterDefinition {
-  return defineConverter({
-    name,
-    doc,
-    classes: [className],
-    settings: SETTINGS,
-    open(settings, { part }) {
-      const { 'basic.auth.user.info': login, 'bearer.auth.token': token } = settings;
-      const [user, ...password] = login?.split(':') ?? [];
-      const target: HttpTarget = {
-        called: 'The schema registry',
-        setting: `${part}.converter.schema.registry.url`,
-        timeout: settings['request.timeout.ms'],
-        headers:
-          token === undefined ? basicLogin(user, password.join(':')) : { authorization: `Bearer ${token}` },
-      };
-      return new RegistryConverter(new SchemaRegistry(target, settings['schema.registry.url']), type, load, {
-        part,
-        register: settings['auto.register.schemas'],
-        latest: settings['use.latest.version'],
-        strategy: settings['subject.name.strategy'],
-      });
-    },
-  });
-}
-
-interface WriteOptions {
+export interface RegistryOptions {
+  readonly type: RegistrySchemaType;
   readonly part: 'key' | 'value';
+  /** `auto.register.schemas`. */
   readonly register: boolean;
+  readonly normalize: boolean;
+  /** `use.latest.version`. */
   readonly latest: boolean;
-  readonly strategy: (typeof STRATEGIES)[number];
+  /** `use.schema.id`. */
+  readonly schemaId: number | undefined;
+  readonly strategy: 'topic' | 'record' | 'topic-record';
+  /** The maximum number of cached schemas, for reading and for writing each. */
+  readonly cacheSize: number;
 }
 
-interface NumberedCodec {
+interface WriterSchema {
   readonly id: number;
   readonly codec: Codec;
 }
 
-class RegistryConverter implements Converter {
-  readonly #registry: SchemaRegistry;
-  readonly #type: RegistrySchemaType;
-  readonly #load: () => Promise<SchemaFormat>;
-  readonly #options: WriteOptions;
-  readonly #read = new Known<Codec>();
-  readonly #written = new Known<NumberedCodec>();
-  /** One key for each schema of a source. */
-  readonly #keyOf = remembered((schema) => JSON.stringify(schema));
+const HEADER_BYTES = 5;
 
-  constructor(
-    registry: SchemaRegistry,
-    type: RegistrySchemaType,
-    load: () => Promise<SchemaFormat>,
-    options: WriteOptions,
-  ) {
+const schemaText = remembered((schema) => JSON.stringify(schema));
+
+export class RegistryConverter implements Converter {
+  readonly #registry: SchemaRegistry;
+  readonly #loadFormat: () => Promise<SchemaFormat>;
+  readonly #options: RegistryOptions;
+  readonly #readers: AsyncCache<Codec>;
+  readonly #writers: AsyncCache<WriterSchema>;
+  #format: Promise<SchemaFormat> | undefined;
+
+  constructor(registry: SchemaRegistry, loadFormat: () => Promise<SchemaFormat>, options: RegistryOptions) {
     this.#registry = registry;
-    this.#type = type;
-    this.#load = load;
+    this.#loadFormat = () => (this.#format ??= loadFormat());
     this.#options = options;
+    this.#readers = new AsyncCache(options.cacheSize);
+    this.#writers = new AsyncCache(options.cacheSize);
   }
 
   read(bytes: Uint8Array): Data | Promise<Data> {
-    if (bytes.length < HEAD_BYTES || bytes[0] !== 0)
-      throw new TypeError(
-        'it does not begin with 0 and the number of a schema, as records with a schema registry do',
+    if (bytes.length < HEADER_BYTES || bytes[0] !== 0)
+      throw new DataError(
+        `The record does not start with the magic byte 0 and a schema id. Check that "${this.#options.part}.converter" matches the producer's serializer.`,
       );
     const id = new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
-    const codec = this.#read.get(String(id), async () => this.#codecOf(await this.#registry.schema(id)));
-    const rest = bytes.subarray(HEAD_BYTES);
-    return codec instanceof Promise ? codec.then((known) => known.read(rest)) : codec.read(rest);
+    // Ids are positive int32s. A registry responds to any other as it does to a wrong URL.
+    if (id >= 2 ** 31) throw new DataError(`The record has the invalid schema id ${id}.`);
+    const codec = this.#readers.get(id, async () => this.#codecOf(await this.#registry.schema(id)));
+    const body = bytes.subarray(HEADER_BYTES);
+    return codec instanceof Promise ? codec.then((loaded) => loaded.read(body)) : codec.read(body);
   }
 
   write(data: Data, topic: string): Uint8Array | null | Promise<Uint8Array | null> {
     if (data.value === null) return null;
-    const { latest } = this.#options;
-    const subject = this.#subjectOf(topic, data.schema);
-    if (!latest && data.schema === undefined)
-      throw new TypeError(
-        `nothing says what it looks like: register a schema as ${subject}, and set "${this.#options.part}.converter.use.latest.version" to true`,
+    const writer = this.#writerFor(data.schema, topic);
+    return writer instanceof Promise ? writer.then((loaded) => frame(loaded, data)) : frame(writer, data);
+  }
+
+  /** As in Confluent's serializers, `auto.register.schemas` takes priority if the data has a schema. */
+  #writerFor(schema: DataSchema | undefined, topic: string): WriterSchema | Promise<WriterSchema> {
+    const { register, latest, schemaId, part } = this.#options;
+    const registered = async (found: Promise<RegisteredSchema>): Promise<WriterSchema> => ({
+      id: (await found).id,
+      codec: await this.#codecOf(await found),
+    });
+    if (schema === undefined || !register) {
+      if (schemaId !== undefined)
+        return this.#writers.get(schemaId, () => registered(this.#registry.schema(schemaId)));
+      if (latest) {
+        const subject = this.#subjectOf(topic, schema);
+        return this.#writers.get(subject, () => registered(this.#registry.latest(subject)));
+      }
+    }
+    const subject = this.#subjectOf(topic, schema);
+    if (schema === undefined)
+      throw new DataError(
+        `The record has no schema. Register one under subject "${subject}" and set ${part}.converter.use.latest.version=true.`,
       );
-    const key = latest ? subject : `${subject} ${this.#keyOf(data.schema!)}`;
-    const known = this.#written.get(key, () =>
-      latest ? this.#newest(subject) : this.#own(subject, data.schema!),
-    );
-    return known instanceof Promise ? known.then((found) => numbered(found, data)) : numbered(known, data);
+    return this.#writers.get(`${subject} ${schemaText(schema)}`, async () => {
+      const { type } = this.#options;
+      const text = (await this.#loadFormat()).schemaFor(schema);
+      const id = await this.#registry.idOf(subject, type, text, this.#options);
+      return { id, codec: await this.#codecOf({ id, type, text, references: [] }) };
+    });
   }
 
-  async #newest(subject: string): Promise<NumberedCodec> {
-    const schema = await this.#registry.latest(subject);
-    return { id: schema.id, codec: await this.#codecOf(schema) };
-  }
-
-  async #own(subject: string, schema: DataSchema): Promise<NumberedCodec> {
-    const format = await this.#load();
-    const text = format.schemaFor(schema);
-    const id = await this.#registry.idOf(subject, this.#type, text, this.#options.register);
-    return { id, codec: format.codecOf({ id, type: this.#type, text, references: [] }) };
-  }
-
+  /** For an unusable schema, returns a codec that rejects every record, so that the schema is fetched once. */
   async #codecOf(schema: RegisteredSchema): Promise<Codec> {
-    if (schema.type !== this.#type)
-      throw new TypeError(
-        `its schema, number ${schema.id}, is of the type ${schema.type}, and the converter is for ${this.#type}`,
-      );
-    return (await this.#load()).codecOf(schema);
+    const format = await this.#loadFormat();
+    try {
+      if (schema.type !== this.#options.type)
+        throw new DataError(`Its type is ${schema.type}, but the converter is for ${this.#options.type}.`);
+      return format.codecOf(schema);
+    } catch (error) {
+      const reject = (): never => {
+        throw new DataError(`Cannot use schema ${schema.id}. ${(error as Error).message}`, { cause: error });
+      };
+      return { read: reject, write: reject };
+    }
   }
 
   #subjectOf(topic: string, schema: DataSchema | undefined): string {
     const { strategy, part } = this.#options;
     if (strategy === 'topic') return `${topic}-${part}`;
     if (schema?.name === undefined)
-      throw new TypeError('its schema has no name, which "subject.name.strategy" needs');
+      throw new DataError(`The subject name strategy "${strategy}" requires a schema with a name.`);
     return strategy === 'record' ? schema.name : `${topic}-${schema.name}`;
   }
 }
 
-function numbered({ id, codec }: NumberedCodec, data: Data): Uint8Array {
+function frame({ id, codec }: WriterSchema, data: Data): Uint8Array {
   const body = codec.write(data);
-  const bytes = new Uint8Array(HEAD_BYTES + body.length);
+  const bytes = new Uint8Array(HEADER_BYTES + body.length);
   new DataView(bytes.buffer).setUint32(1, id);
-  bytes.set(body, HEAD_BYTES);
+  bytes.set(body, HEADER_BYTES);
   return bytes;
 }
 
-/** What was found out, and what is being found out. A failure is forgotten. */
-class Known<T extends object> {
-  readonly #found = new Map<string, T | Promise<T>>();
+/** Caches loaded values and loads in progress. It is cleared when it is full. */
+class AsyncCache<T extends object> {
+  readonly #capacity: number;
+  readonly #entries = new Map<string | number, T | Promise<T>>();
 
-  get(key: string, find: () => Promise<T>): T | Promise<T> {
-    const there = this.#found.get(key);
-    if (there !== undefined) return there;
-    if (this.#found.size >= MOST_SCHEMAS) this.#found.clear();
-    const finding = find().then(
-      (found) => {
-        this.#found.set(key, found);
-        return found;
+  constructor(capacity: number) {
+    this.#capacity = capacity;
+  }
+
+  get(key: string | number, load: () => Promise<T>): T | Promise<T> {
+    const cached = this.#entries.get(key);
+    if (cached !== undefined) return cached;
+    if (this.#entries.size >= this.#capacity) this.#entries.clear();
+    const loading = load().then(
+      (value) => {
+        this.#entries.set(key, value);
+        return value;
       },
       (error: unknown) => {
-        this.#found.delete(key);
+        this.#entries.delete(key);
         throw error;
       },
     );
-    this.#found.set(key, finding);
-    return finding;
+    this.#entries.set(key, loading);
+    return loading;
   }
 }

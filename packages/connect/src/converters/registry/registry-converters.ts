@@ -1,34 +1,213 @@
-// The converters that ask a schema registry. Their libraries are loaded with the first schema.
+// The converters that use a schema registry, with the configs and defaults of Confluent's converters. Each
+// format's code is loaded when its first schema is needed.
 
-import type { ConverterDefinition } from '../converter.ts';
-import { registryConverter } from './registry-converter.ts';
+import { basicLogin } from '../../connectors/http-request.ts';
+import {
+  choice,
+  flag,
+  optional,
+  secret,
+  type SettingsOf,
+  text,
+  urls,
+  whole,
+} from '../../settings/setting.ts';
+import {
+  type Converter,
+  type ConverterDefinition,
+  type ConverterUse,
+  defineConverter,
+  NO_ENVELOPE_CONFIGS,
+} from '../converter.ts';
+import { RegistryConverter, type SchemaFormat } from './registry-converter.ts';
+import { type RegistrySchemaType, SchemaRegistry } from './schema-registry.ts';
+
+function subjectStrategy(part: string) {
+  const prefix = 'io.confluent.kafka.serializers.subject';
+  return optional(
+    choice(
+      `how the subject of a ${part} is named: after the topic (the default), the schema, or both`,
+      ['topic', 'record', 'topic-record'],
+      {
+        others: {
+          [`${prefix}.TopicNameStrategy`]: 'topic',
+          [`${prefix}.RecordNameStrategy`]: 'record',
+          [`${prefix}.TopicRecordNameStrategy`]: 'topic-record',
+        },
+      },
+    ),
+  );
+}
+
+/** The configs that all three converters have. */
+export const REGISTRY_SETTINGS = {
+  'schema.registry.url': urls('the URLs of the schema registry. If one fails, the next is tried'),
+  'basic.auth.credentials.source': optional(
+    choice('the source of the credentials: basic.auth.user.info', ['USER_INFO']),
+  ),
+  'basic.auth.user.info': optional(secret(text('the credentials, as user:password'))),
+  'bearer.auth.credentials.source': optional(
+    choice('the source of the token: bearer.auth.token', ['STATIC_TOKEN']),
+  ),
+  'bearer.auth.token': optional(secret(text('a bearer token, instead of a user and password'))),
+  'auto.register.schemas': flag("whether a source's schema is registered if it is new", { default: true }),
+  'normalize.schemas': flag('whether the registry normalizes a schema when it registers or looks it up', {
+    default: false,
+  }),
+  'use.latest.version': flag(
+    "whether to write with the subject's latest schema. Applies to schemaless records, and to all records if auto.register.schemas is false",
+    { default: false },
+  ),
+  'use.schema.id': whole('like use.latest.version, for the schema with this id; -1 for none', {
+    default: -1,
+    min: -1,
+    max: 2 ** 31 - 1,
+  }),
+  'key.subject.name.strategy': subjectStrategy('key'),
+  'value.subject.name.strategy': subjectStrategy('value'),
+  'subject.name.strategy': subjectStrategy('key or value without one of the two configs above'),
+  'schemas.cache.config': whole('the maximum number of cached schemas', { default: 1000, min: 1 }),
+  'request.timeout.ms': whole('the timeout of a request to the registry, in ms', { default: 10_000, min: 1 }),
+};
+
+const EACH_RECORD = 'each record is checked against the schema that it is written with';
+
+const COMMON = {
+  aliases: {
+    'schema.registry.basic.auth.user.info': 'basic.auth.user.info',
+    'schema.registry.basic.auth.credentials.source': 'basic.auth.credentials.source',
+    'schemas.cache.size': 'schemas.cache.config',
+    'max.schemas.per.subject': 'schemas.cache.config',
+  },
+  ignoredConfigs: {
+    ...NO_ENVELOPE_CONFIGS,
+    'latest.compatibility.strict': EACH_RECORD,
+    'id.compatibility.strict': EACH_RECORD,
+  },
+  check(settings: SettingsOf<typeof REGISTRY_SETTINGS>): readonly string[] {
+    const { 'basic.auth.user.info': user, 'bearer.auth.token': token } = settings;
+    if (user !== undefined && token !== undefined)
+      return ['Set either "basic.auth.user.info" or "bearer.auth.token", not both.'];
+    if (user === undefined && settings['basic.auth.credentials.source'] !== undefined)
+      return ['"basic.auth.credentials.source" requires "basic.auth.user.info".'];
+    if (token === undefined && settings['bearer.auth.credentials.source'] !== undefined)
+      return ['"bearer.auth.credentials.source" requires "bearer.auth.token".'];
+    return [];
+  },
+};
+
+const IGNORE_DEFAULT = {
+  'ignore.default.for.nullables': flag('whether null is written as null even if the field has a default', {
+    default: false,
+  }),
+};
+
+function open(
+  type: RegistrySchemaType,
+  settings: SettingsOf<typeof REGISTRY_SETTINGS>,
+  { part }: ConverterUse,
+  loadFormat: () => Promise<SchemaFormat>,
+): Converter {
+  const {
+    'basic.auth.user.info': credentials,
+    'bearer.auth.token': token,
+    'use.schema.id': schemaId,
+  } = settings;
+  const [user, ...password] = credentials?.split(':') ?? [];
+  const target = {
+    called: 'The schema registry',
+    setting: `${part}.converter.schema.registry.url`,
+    timeout: settings['request.timeout.ms'],
+    headers:
+      token === undefined ? basicLogin(user, password.join(':')) : { authorization: `Bearer ${token}` },
+  };
+  return new RegistryConverter(new SchemaRegistry(target, settings['schema.registry.url']), loadFormat, {
+    type,
+    part,
+    register: settings['auto.register.schemas'],
+    normalize: settings['normalize.schemas'],
+    latest: settings['use.latest.version'],
+    schemaId: schemaId < 0 ? undefined : schemaId,
+    strategy: settings[`${part}.subject.name.strategy`] ?? settings['subject.name.strategy'] ?? 'topic',
+    cacheSize: settings['schemas.cache.config'],
+  });
+}
+
+const avroConverter = defineConverter({
+  ...COMMON,
+  name: 'avro',
+  doc: 'Avro, with a schema registry',
+  classes: ['io.confluent.connect.avro.AvroConverter'],
+  settings: {
+    ...REGISTRY_SETTINGS,
+    ...IGNORE_DEFAULT,
+    'enhanced.avro.schema.support': flag(
+      "whether the field of a named union branch has the type's full name",
+      { default: false },
+    ),
+    'connect.meta.data': flag('whether a registered schema has the connect.* attributes', { default: true }),
+  },
+  open: (settings, use) =>
+    open('AVRO', settings, use, async () =>
+      (await import('./avro-codec.ts')).avroFormat({
+        qualifiedUnionFields: settings['enhanced.avro.schema.support'],
+        metadata: settings['connect.meta.data'],
+        replaceNull: !settings['ignore.default.for.nullables'],
+      }),
+    ),
+});
+
+const protobufConverter = defineConverter({
+  ...COMMON,
+  name: 'protobuf',
+  doc: 'Protobuf, with a schema registry',
+  classes: ['io.confluent.connect.protobuf.ProtobufConverter'],
+  settings: {
+    ...REGISTRY_SETTINGS,
+    ...IGNORE_DEFAULT,
+    'flatten.unions': optional(
+      flag(
+        'whether the fields of a oneof are fields of the message, instead of a struct. The default is false for the Java class name, and true for protobuf',
+      ),
+    ),
+  },
+  open: (settings, use) =>
+    open('PROTOBUF', settings, use, async () =>
+      (await import('./protobuf-codec.ts')).protobufFormat({
+        flattenUnions: settings['flatten.unions'] ?? !use.byClass,
+        replaceNull: !settings['ignore.default.for.nullables'],
+      }),
+    ),
+});
+
+const jsonSchemaConverter = defineConverter({
+  ...COMMON,
+  name: 'json-schema',
+  doc: 'JSON, with a schema registry',
+  classes: ['io.confluent.connect.json.JsonSchemaConverter'],
+  settings: {
+    ...REGISTRY_SETTINGS,
+    ...IGNORE_DEFAULT,
+    'decimal.format': choice('whether decimals are written in base64 or as numbers', ['BASE64', 'NUMERIC'], {
+      default: 'BASE64',
+    }),
+    'json.fail.invalid.schema': flag(
+      'whether records that are read are validated. Written records always are',
+      { default: false },
+    ),
+  },
+  open: (settings, use) =>
+    open('JSON', settings, use, async () =>
+      (await import('./json-schema-codec.ts')).jsonSchemaFormat({
+        plainDecimals: settings['decimal.format'] === 'NUMERIC',
+        validateOnRead: settings['json.fail.invalid.schema'],
+        replaceNull: !settings['ignore.default.for.nullables'],
+      }),
+    ),
+});
 
 export const REGISTRY_CONVERTERS: readonly ConverterDefinition[] = [
-  registryConverter(
-    {
-      name: 'avro',
-      type: 'AVRO',
-      doc: 'Avro, with a schema registry',
-      className: 'io.confluent.connect.avro.AvroConverter',
-    },
-    async () => (await import('./avro-codec.ts')).avroFormat,
-  ),
-  registryConverter(
-    {
-      name: 'protobuf',
-      type: 'PROTOBUF',
-      doc: 'Protobuf, with a schema registry',
-      className: 'io.confluent.connect.protobuf.ProtobufConverter',
-    },
-    async () => (await import('./protobuf-codec.ts')).protobufFormat,
-  ),
-  registryConverter(
-    {
-      name: 'json-schema',
-      type: 'JSON',
-      doc: 'JSON, with a schema registry',
-      className: 'io.confluent.connect.json.JsonSchemaConverter',
-    },
-    async () => (await import('./json-schema-codec.ts')).jsonSchemaFormat,
-  ),
+  avroConverter,
+  protobufConverter,
+  jsonSchemaConverter,
 ];

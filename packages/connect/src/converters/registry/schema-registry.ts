@@ -1,120 +1,148 @@
-// A schema registry, by the API that Confluent's has and others speak: schemas have numbers, and stand under subjects in versions.
+// A client for the REST API of Confluent's Schema Registry, which other registries also implement.
 //
-//     GET  /schemas/ids/7                            the schema of a record that was read
-//     POST /subjects/clicks-value/versions           the number of the schema of a record to write, which is registered where it is new
-//     GET  /subjects/clicks-value/versions/latest    or the one that somebody has registered
+//     failure                                              error               effect
+//     no response, 408, 429, 5xx, a malformed response     ConverterWaits      retried, on the next URL
+//     401, 403, or an error that is not from a registry    ConnectorFailure    the task fails
+//     unknown id or subject, incompatible schema           DataError           the record is rejected
 //
-// Must stay true: what a number stands for never changes, so that it is asked for once; a registry that does not answer is waited for, and no record is refused for it.
+// Invariants: a record is never rejected because the registry is unavailable or misconfigured.
 
-import { refuseLogin, request, type HttpTarget } from '../../connectors/http-request.ts';
+import { ConnectorFailure } from '../../connector.ts';
+import { type HttpTarget, request } from '../../connectors/http-request.ts';
+import { DataError } from '../../data/data-error.ts';
+import { isPlainObject } from '../../data/schema.ts';
 import { messageOf } from '../../sink/patience.ts';
 import { ConverterWaits } from '../converter.ts';
 
-export const SCHEMA_TYPES = ['AVRO', 'PROTOBUF', 'JSON'] as const;
-export type RegistrySchemaType = (typeof SCHEMA_TYPES)[number];
+export type RegistrySchemaType = 'AVRO' | 'PROTOBUF' | 'JSON';
 
 export interface RegisteredSchema {
   readonly id: number;
   readonly type: RegistrySchemaType;
   readonly text: string;
-  /** What it refers to by name, those first that the others need. */
+  /** The schemas that it refers to, directly or not. Each comes after its own references. */
   readonly references: readonly { readonly name: string; readonly text: string }[];
 }
 
-interface SchemaAnswer {
+interface SchemaResponse {
   readonly id?: number;
   readonly schema: string;
   readonly schemaType?: RegistrySchemaType;
-  readonly references?: readonly {
-    readonly name: string;
-    readonly subject: string;
-    readonly version: number;
-  }[];
+  readonly references?:
+    | readonly { readonly name: string; readonly subject: string; readonly version: number }[]
+    | null;
 }
 
+const MAX_REFERENCES = 1000;
+
+/** Every method throws the errors that the file header lists. */
 export class SchemaRegistry {
   readonly #target: HttpTarget;
   readonly #urls: readonly string[];
-  /** Of `urls`, the one that answered last. */
-  #at = 0;
+  /** The index of the URL that is tried first. */
+  #current = 0;
 
   constructor(target: HttpTarget, urls: readonly string[]) {
     this.#target = target;
     this.#urls = urls;
   }
 
-  /** @throws Error when there is none of that number; as all of these ConverterWaits and ConnectorFailure */
   async schema(id: number): Promise<RegisteredSchema> {
-    return this.#whole(id, await this.#ask<SchemaAnswer>('GET', `/schemas/ids/${id}`));
+    return this.#resolve(id, await this.#getSchema(`/schemas/ids/${id}`));
   }
 
-  /** @throws Error when the subject has none */
   async latest(subject: string): Promise<RegisteredSchema> {
-    const answer = await this.#ask<SchemaAnswer>(
-      'GET',
-      `/subjects/${encodeURIComponent(subject)}/versions/latest`,
-    );
-    return this.#whole(answer.id!, answer);
+    const response = await this.#getSchema(`/subjects/${encodeURIComponent(subject)}/versions/latest`);
+    return this.#resolve(response.id!, response);
   }
 
-  /** The number of a schema; `register`: it gets one where it has none. @throws Error when the subject's rules forbid it */
-  async idOf(subject: string, type: RegistrySchemaType, schema: string, register: boolean): Promise<number> {
-    const path = `/subjects/${encodeURIComponent(subject)}${register ? '/versions' : ''}`;
-    return (
-      await this.#ask<{ readonly id: number }>('POST', path, {
-        schema,
-        ...(type === 'AVRO' ? {} : { schemaType: type }),
-      })
-    ).id;
+  /** Returns the id of a schema in a subject. With `register`, adds the schema if it is new. */
+  async idOf(
+    subject: string,
+    type: RegistrySchemaType,
+    schema: string,
+    { register, normalize }: { readonly register: boolean; readonly normalize: boolean },
+  ): Promise<number> {
+    const path = `/subjects/${encodeURIComponent(subject)}${register ? '/versions' : ''}${normalize ? '?normalize=true' : ''}`;
+    const body = JSON.stringify({ schema, ...(type === 'AVRO' ? {} : { schemaType: type }) });
+    return (await this.#call(path, { method: 'POST', body }, ({ id }) => typeof id === 'number'))
+      .id as number;
   }
 
-  async #whole(
-    id: number,
-    { schema, schemaType = 'AVRO', references = [] }: SchemaAnswer,
-  ): Promise<RegisteredSchema> {
-    const needed = new Map<string, string>();
-    for (const { name, subject, version } of references) {
-      const path = `/subjects/${encodeURIComponent(subject)}/versions/${version}`;
-      const whole = await this.#whole(0, await this.#ask<SchemaAnswer>('GET', path));
-      for (const each of [...whole.references, { name, text: whole.text }]) needed.set(each.name, each.text);
-    }
-    return {
-      id,
-      type: schemaType,
-      text: schema,
-      references: [...needed].map(([name, text]) => ({ name, text })),
+  async #getSchema(path: string): Promise<SchemaResponse> {
+    return (await this.#call(
+      path,
+      { method: 'GET' },
+      ({ schema }) => typeof schema === 'string',
+    )) as unknown as SchemaResponse;
+  }
+
+  async #resolve(id: number, root: SchemaResponse): Promise<RegisteredSchema> {
+    const visited = new Set<string>();
+    const references: { name: string; text: string }[] = [];
+    const visit = async (response: SchemaResponse): Promise<void> => {
+      for (const { name, subject, version } of response.references ?? []) {
+        if (visited.has(name)) continue;
+        if (visited.add(name).size > MAX_REFERENCES)
+          throw new DataError(`Schema ${id} has more than ${MAX_REFERENCES} references.`);
+        const referenced = await this.#getSchema(
+          `/subjects/${encodeURIComponent(subject)}/versions/${version === -1 ? 'latest' : version}`,
+        );
+        await visit(referenced);
+        references.push({ name, text: referenced.schema });
+      }
     };
+    await visit(root);
+    return { id, type: root.schemaType ?? 'AVRO', text: root.schema, references };
   }
 
-  async #ask<T>(method: string, path: string, body?: object): Promise<T> {
-    const url = this.#urls[this.#at % this.#urls.length]!;
+  async #call(
+    path: string,
+    init: { readonly method: string; readonly body?: string },
+    isValid: (body: Readonly<Record<string, unknown>>) => boolean,
+  ): Promise<Readonly<Record<string, unknown>>> {
+    const index = this.#current;
+    const unavailable = (message: string, cause?: unknown): Error => {
+      this.#current = (index + 1) % this.#urls.length;
+      return new ConverterWaits(message, { cause });
+    };
+    const { status, body } = await this.#send(`${this.#urls[index]}${path}`, init).catch((error: unknown) => {
+      throw unavailable(messageOf(error), error);
+    });
+    const success = status >= 200 && status < 300;
+    if (success && isValid(body)) return body;
+    const detail = typeof body.message === 'string' ? body.message.slice(0, 500) : 'unexpected response body';
+    const message = `The schema registry returned ${status} for ${init.method} ${path}: ${detail}`;
+    if (success || status === 408 || status === 429 || status >= 500) throw unavailable(message);
+    if (status === 401 || status === 403)
+      throw new ConnectorFailure(
+        `${message}. Check "basic.auth.user.info" or "bearer.auth.token", and the principal's permissions.`,
+      );
+    // A registry reports an unknown subject, version or schema as 404xx. A plain 404 means an unknown path.
+    const code = Number(body.error_code);
+    if (status === 409 || status === 413 || status === 422 || (code > 40_400 && code < 40_500))
+      throw new DataError(message);
+    throw new ConnectorFailure(`${message}. Check "${this.#target.setting}".`);
+  }
+
+  async #send(
+    url: string,
+    init: RequestInit,
+  ): Promise<{ readonly status: number; readonly body: Readonly<Record<string, unknown>> }> {
+    const response = await request(this.#target, url, {
+      ...init,
+      headers: {
+        accept: 'application/vnd.schemaregistry.v1+json, application/json',
+        'content-type': 'application/vnd.schemaregistry.v1+json',
+      },
+    });
+    // If the body is cut off, this throws and the request is retried.
+    const text = await response.text();
     try {
-      const response = await request(this.#target, `${url}${path}`, {
-        method,
-        ...(body === undefined ? {} : { body: JSON.stringify(body) }),
-        headers: {
-          accept: 'application/vnd.schemaregistry.v1+json, application/json',
-          'content-type': 'application/vnd.schemaregistry.v1+json',
-        },
-      });
-      refuseLogin(this.#target, response, '"basic.auth.user.info" or "bearer.auth.token"');
-      if (response.ok) return (await response.json()) as T;
-      const said = (await response.json().catch(() => undefined)) as
-        | { readonly message?: string }
-        | undefined;
-      const why = `The schema registry answers ${response.status} to ${method} ${path}: ${said?.message ?? response.statusText}`;
-      throw response.status === 429 || response.status >= 500
-        ? new ConverterWaits(why)
-        : new RegistryRefusal(why);
-    } catch (error) {
-      if (error instanceof RegistryRefusal || (error as Error).name === 'ConnectorFailure') throw error;
-      this.#at++;
-      throw error instanceof ConverterWaits ? error : new ConverterWaits(messageOf(error), { cause: error });
+      const body: unknown = JSON.parse(text);
+      return { status: response.status, body: isPlainObject(body) ? body : {} };
+    } catch {
+      return { status: response.status, body: {} };
     }
   }
-}
-
-/** There is no such schema, or it may not be registered: asking again changes nothing. */
-export class RegistryRefusal extends Error {
-  override readonly name = 'RegistryRefusal';
 }

@@ -1,0 +1,354 @@
+// Parses an Avro schema into a graph of types, and derives the DataSchema of its values. The mapping is that of
+// Confluent's AvroConverter, including its `connect.*` attributes:
+//
+//     union of null and one type    that type, optional
+//     other union                   a struct with one optional field per branch: { string: 'x', int: null }
+//     enum                          string
+//     array of MapEntry records     map
+//
+// Invariants: the parser rejects only what makes decoding impossible. Registries hold schemas with invalid
+// names, defaults and logical types, because older Java versions of Avro did not check them.
+
+import { conform } from '../../data/conform.ts';
+import { DataError, mismatch } from '../../data/data-error.ts';
+import { bigIntFromBytes, checkScale, fromUnscaled, isNumeric } from '../../data/exact-number.ts';
+import { parseJson } from '../../data/json.ts';
+import { checkDepth } from '../../data/limits.ts';
+import { AVRO_PREFIX, isDecimal, LOGICAL_TYPES, logicalTypeOf, scaleOf } from '../../data/logical-type.ts';
+import { toPayload } from '../../data/payload.ts';
+import {
+  DATE,
+  type DataSchema,
+  DECIMAL,
+  decimalSchema,
+  type FieldSchema,
+  getField,
+  isPlainObject,
+  type SchemaType,
+  TIME,
+  TIMESTAMP,
+} from '../../data/schema.ts';
+import { connectAttributes } from './connect-attributes.ts';
+import type { RecordNesting } from './record-nesting.ts';
+
+export const UNION_NAME = 'io.confluent.connect.avro.Union';
+export const MAP_ENTRY = 'io.confluent.connect.avro.MapEntry';
+
+/** Avro's names of Kafka Connect's logical types. */
+export const CONNECT_LOGICAL_TYPES: ReadonlyMap<string, string> = new Map([
+  ['date', DATE],
+  ['time-millis', TIME],
+  ['timestamp-millis', TIMESTAMP],
+]);
+
+const PRIMITIVES = {
+  boolean: 'boolean',
+  int: 'int32',
+  long: 'int64',
+  float: 'float',
+  double: 'double',
+  bytes: 'bytes',
+  string: 'string',
+} as const satisfies Record<string, SchemaType>;
+
+type Attributes = Readonly<Record<string, unknown>>;
+
+export interface AvroScalar {
+  readonly kind: keyof typeof PRIMITIVES | 'null' | 'enum' | 'fixed';
+  readonly name: string;
+  readonly schema: DataSchema;
+  readonly symbols?: readonly string[];
+  /** The size of a `fixed`, in bytes. */
+  readonly size?: number;
+  /** The maximum number of digits of a decimal. */
+  readonly precision?: number;
+}
+
+export interface AvroRecord {
+  readonly kind: 'record';
+  readonly name: string;
+  readonly attributes: Attributes;
+  /** In schema order. A default is in Avro's JSON encoding, and is undefined if there is none. */
+  readonly fields: Map<string, { readonly type: AvroType; readonly default: unknown; readonly doc: unknown }>;
+}
+
+export interface AvroArray {
+  readonly kind: 'array';
+  readonly name: string;
+  readonly attributes: Attributes;
+  readonly items: AvroType;
+}
+
+export interface AvroMap {
+  readonly kind: 'map';
+  readonly name: string;
+  readonly attributes: Attributes;
+  readonly keys: AvroType;
+  readonly values: AvroType;
+}
+
+export interface AvroUnion {
+  readonly kind: 'union';
+  readonly name: string;
+  readonly branches: readonly AvroType[];
+  /** The index of the null branch, or -1. */
+  readonly nullIndex: number;
+  /** The indexes of the other branches, by field name. */
+  readonly members: ReadonlyMap<string, number>;
+}
+
+export type AvroType = AvroScalar | AvroRecord | AvroArray | AvroMap | AvroUnion;
+
+const NULL: AvroScalar = { kind: 'null', name: 'null', schema: { type: 'string', optional: true } };
+
+/** Parses schemas that can refer to the named types of those parsed before. */
+export class AvroSchemaParser {
+  readonly #named = new Map<string, AvroType>();
+  readonly #qualifiedUnionFields: boolean;
+
+  /** @param qualifiedUnionFields whether the field of a named branch has the type's full name */
+  constructor(qualifiedUnionFields: boolean) {
+    this.#qualifiedUnionFields = qualifiedUnionFields;
+  }
+
+  /** @throws DataError */
+  parse(text: string): AvroType {
+    return this.#type(parseJson(text), '');
+  }
+
+  #type(json: unknown, namespace: string): AvroType {
+    if (Array.isArray(json)) return this.#union(json.map((branch) => this.#type(branch, namespace)));
+    const attributes = typeof json === 'string' ? { type: json } : json;
+    if (!isPlainObject(attributes)) throw mismatch('an Avro type', json);
+    const { type } = attributes;
+    if (typeof type !== 'string') return this.#type(type, namespace);
+    switch (type) {
+      case 'null':
+        return NULL;
+      case 'record':
+      case 'error':
+        return this.#record(attributes, fullName(attributes, namespace));
+      case 'enum':
+      case 'fixed': {
+        const named = namedScalar(type, attributes, fullName(attributes, namespace));
+        this.#named.set(named.name, named);
+        return named;
+      }
+      case 'array':
+        return arrayOrMap(attributes, this.#type(attributes.items, namespace));
+      case 'map':
+        return {
+          kind: 'map',
+          name: type,
+          attributes,
+          keys: this.#type('string', ''),
+          values: this.#type(attributes.values, namespace),
+        };
+      default: {
+        if (Object.hasOwn(PRIMITIVES, type)) return scalar(type as keyof typeof PRIMITIVES, attributes);
+        const named = this.#named.get(`${namespace}.${type}`) ?? this.#named.get(type.replace(/^\./, ''));
+        if (named === undefined) throw mismatch('the name of a defined Avro type', type);
+        return named;
+      }
+    }
+  }
+
+  #record(attributes: Attributes, name: string): AvroRecord {
+    const record: AvroRecord = { kind: 'record', name, attributes, fields: new Map() };
+    this.#named.set(name, record);
+    if (!Array.isArray(attributes.fields)) throw mismatch(`the fields of ${name}`, attributes.fields);
+    const namespace = name.slice(0, Math.max(0, name.lastIndexOf('.')));
+    for (const field of attributes.fields as unknown[]) {
+      if (!isPlainObject(field) || typeof field.name !== 'string' || record.fields.has(field.name))
+        throw new DataError(`Each field of ${name} must have a unique name.`);
+      record.fields.set(field.name, {
+        type: this.#type(field.type, namespace),
+        default: field.default,
+        doc: field.doc,
+      });
+    }
+    return record;
+  }
+
+  #union(branches: readonly AvroType[]): AvroUnion {
+    if (branches.some(({ kind }) => kind === 'union'))
+      throw new DataError('An Avro union cannot contain a union.');
+    const shortName = ({ name }: AvroType): string => name.slice(name.lastIndexOf('.') + 1);
+    const qualified = this.#qualifiedUnionFields || new Set(branches.map(shortName)).size < branches.length;
+    const members = new Map<string, number>();
+    for (const [index, branch] of branches.entries()) {
+      const name = qualified ? branch.name : shortName(branch);
+      if (members.has(name)) throw new DataError(`An Avro union contains ${name} twice.`);
+      if (branch !== NULL) members.set(name, index);
+    }
+    return { kind: 'union', name: 'union', branches, nullIndex: branches.indexOf(NULL), members };
+  }
+}
+
+function fullName({ name, namespace: own }: Attributes, enclosing: string): string {
+  if (typeof name !== 'string') throw mismatch('the name of an Avro type', name);
+  const namespace = typeof own === 'string' ? own : enclosing;
+  return name.includes('.') || namespace === '' ? name.replace(/^\./, '') : `${namespace}.${name}`;
+}
+
+/** An array of key-value records has the same binary encoding as a map with such keys. */
+function arrayOrMap(attributes: Attributes, items: AvroType): AvroType {
+  if (
+    items.kind === 'record' &&
+    (items.name === MAP_ENTRY || items.attributes['connect.internal.type'] === 'MapEntry')
+  ) {
+    const [key, value, extra] = items.fields.values();
+    if (key !== undefined && value !== undefined && extra === undefined)
+      return { kind: 'map', name: 'array', attributes, keys: key.type, values: value.type };
+  }
+  return { kind: 'array', name: 'array', attributes, items };
+}
+
+function namedScalar(kind: 'enum' | 'fixed', attributes: Attributes, name: string): AvroScalar {
+  const { symbols, size } = attributes;
+  if (kind === 'enum') {
+    if (!Array.isArray(symbols) || !symbols.every((symbol) => typeof symbol === 'string'))
+      throw mismatch(`the symbols of ${name}`, symbols);
+    return { ...scalar('string', attributes), kind, name, symbols };
+  }
+  if (typeof size !== 'number' || !Number.isInteger(size) || size < 0)
+    throw mismatch(`the size of ${name}`, size);
+  const uuid = attributes.logicalType === 'uuid' && size === 16;
+  return { ...scalar(uuid ? 'string' : 'bytes', attributes), kind, name, size };
+}
+
+function scalar(kind: keyof typeof PRIMITIVES, attributes: Attributes): AvroScalar {
+  const { logicalType, scale = 0, precision, 'connect.type': narrow } = attributes;
+  const type = kind === 'int' && (narrow === 'int8' || narrow === 'int16') ? narrow : PRIMITIVES[kind];
+  const own: DataSchema = { type, ...connectAttributes(attributes) };
+  if (type === 'bytes' && logicalType === 'decimal') {
+    const digits =
+      Number.isSafeInteger(precision) && (precision as number) > 0 ? (precision as number) : undefined;
+    // Confluent's converter writes precision 64 if the Connect schema has none, so its parameters take priority.
+    const described = own.name === DECIMAL && own.parameters?.['scale'] === String(scale as number);
+    const schema = described ? own : decimalSchema(isNumeric(scale) ? Number(scale) : Number.NaN, digits);
+    checkScale(scaleOf(schema));
+    return { kind, name: kind, schema, ...(digits === undefined ? {} : { precision: digits }) };
+  }
+  if (typeof logicalType !== 'string' || logicalTypeOf(own) !== undefined)
+    return { kind, name: kind, schema: own };
+  const name = CONNECT_LOGICAL_TYPES.get(logicalType) ?? `${AVRO_PREFIX}${logicalType}`;
+  return {
+    kind,
+    name: kind,
+    schema: LOGICAL_TYPES.get(name)?.[0] === type ? { ...own, name, version: 1 } : own,
+  };
+}
+
+/** Returns whether the values of a map are plain objects. */
+export function hasAvroStringKeys({ keys }: AvroMap): boolean {
+  const type = keys.kind === 'union' ? onlyBranch(keys) : keys;
+  return type !== undefined && 'schema' in type && type.schema.type === 'string';
+}
+
+/** Returns the only non-null branch of a union, or undefined if there are several or none. */
+export function onlyBranch({ members, branches }: AvroUnion): AvroType | undefined {
+  return members.size === 1 ? branches[members.values().next().value!] : undefined;
+}
+
+/** Returns the schema of a type's values. */
+export function dataSchemaOf(type: AvroType, nesting: RecordNesting, depth = 0): DataSchema {
+  checkDepth(depth);
+  const below = (inner: AvroType): DataSchema => dataSchemaOf(inner, nesting, depth + 1);
+  switch (type.kind) {
+    case 'array':
+      return { type: 'array', items: below(type.items), ...connectAttributes(type.attributes) };
+    case 'map':
+      return {
+        type: 'map',
+        keys: below(type.keys),
+        values: below(type.values),
+        ...connectAttributes(type.attributes),
+      };
+    case 'union': {
+      const optional = type.nullIndex < 0 ? {} : { optional: true };
+      const only = onlyBranch(type);
+      if (only !== undefined) return { ...dataSchemaOf(only, nesting, depth), ...optional };
+      if (type.members.size === 0) return NULL.schema;
+      nesting.countFields(type.members.size);
+      const fields = [...type.members].map(([field, index]) => ({
+        ...below(type.branches[index]!),
+        optional: true,
+        field,
+      }));
+      return { type: 'struct', name: UNION_NAME, ...optional, fields };
+    }
+    case 'record': {
+      if (!nesting.enter(type)) return { type: 'json' };
+      nesting.countFields(type.fields.size);
+      const fields = [...type.fields].map(([field, each]): FieldSchema => ({
+        ...below(each.type),
+        ...(typeof each.doc === 'string' ? { doc: each.doc } : {}),
+        ...defaultPayload(each.type, each.default),
+        field,
+      }));
+      nesting.leave();
+      const { doc } = type.attributes;
+      const generated = /^io\.confluent\.connect\.avro\.ConnectDefault\d*$/.test(type.name);
+      return {
+        type: 'struct',
+        ...(generated ? {} : { name: type.name }),
+        ...(typeof doc === 'string' ? { doc } : {}),
+        ...connectAttributes(type.attributes),
+        fields,
+      };
+    }
+    default:
+      return type.schema;
+  }
+}
+
+/** Only scalars keep their default in the DataSchema, as in the column of a table. */
+function defaultPayload(type: AvroType, json: unknown): Pick<DataSchema, 'default'> {
+  const only = type.kind === 'union' ? onlyBranch(type) : type;
+  if (only === undefined || !('schema' in only)) return {};
+  const value = defaultValue(only, json) ?? null;
+  return value === null ? {} : { default: toPayload(only.schema, value) };
+}
+
+/** Decodes a default. For a union, the first branch that fits is used. Returns undefined if it is invalid. */
+export function defaultValue(type: AvroType, json: unknown, depth = 0): unknown {
+  if (json === undefined) return undefined;
+  checkDepth(depth);
+  const below = (inner: AvroType, each: unknown): unknown => defaultValue(inner, each, depth + 1);
+  switch (type.kind) {
+    case 'null':
+      return json === null ? null : undefined;
+    case 'array':
+      return Array.isArray(json) ? json.map((item) => below(type.items, item)) : undefined;
+    case 'map':
+      if (!isPlainObject(json)) return Array.isArray(json) && json.length === 0 ? new Map() : undefined;
+      return Object.fromEntries(Object.entries(json).map(([key, each]) => [key, below(type.values, each)]));
+    case 'record':
+      if (!isPlainObject(json)) return undefined;
+      return Object.fromEntries(
+        [...type.fields].map(([name, field]) => [name, below(field.type, getField(json, name))]),
+      );
+    case 'union':
+      if (json === null) return type.nullIndex < 0 ? undefined : null;
+      for (const [name, index] of type.members) {
+        const value = below(type.branches[index]!, json);
+        if (value !== undefined) return type.members.size === 1 ? value : { [name]: value };
+      }
+      return undefined;
+    default:
+      return scalarDefault(type, json);
+  }
+}
+
+function scalarDefault({ schema, symbols }: AvroScalar, json: unknown): unknown {
+  if (symbols?.includes(json as string) === false) return undefined;
+  try {
+    if (schema.type !== 'bytes' || typeof json !== 'string') return conform(schema, json);
+    const bytes = new Uint8Array(Buffer.from(json, 'latin1'));
+    return isDecimal(schema) ? fromUnscaled(bigIntFromBytes(bytes), scaleOf(schema)) : bytes;
+  } catch (error) {
+    if (error instanceof DataError) return undefined;
+    throw error;
+  }
+}

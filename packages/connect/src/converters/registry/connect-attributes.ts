@@ -1,0 +1,23 @@
+// The `connect.*` attributes with which Confluent's converters keep a Connect schema's name, version and
+// parameters in a registered schema. Debezium's logical types travel in them.
+
+import { type DataSchema, isPlainObject } from '../../data/schema.ts';
+
+type Metadata = Pick<DataSchema, 'name' | 'version' | 'parameters'>;
+
+/** Reads the attributes of a registered type. Malformed ones are ignored. */
+export function connectAttributes(attributes: Readonly<Record<string, unknown>>): Metadata {
+  const { 'connect.name': name, 'connect.version': version, 'connect.parameters': parameters } = attributes;
+  const valid =
+    isPlainObject(parameters) && Object.values(parameters).every((each) => typeof each === 'string');
+  return {
+    ...(typeof name === 'string' ? { name } : {}),
+    ...(Number.isSafeInteger(version) ? { version: version as number } : {}),
+    ...(valid ? { parameters: parameters as Readonly<Record<string, string>> } : {}),
+  };
+}
+
+/** The inverse of connectAttributes(). Undefined attributes disappear in JSON.stringify. */
+export function toConnectAttributes({ name, version, parameters }: Metadata): Record<string, unknown> {
+  return { 'connect.version': version, 'connect.parameters': parameters, 'connect.name': name };
+}

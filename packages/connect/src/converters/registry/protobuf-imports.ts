@@ -1,0 +1,133 @@
+// Parses a .proto file with its imports. Confluent's serializers do not register Protobuf's well-known types,
+// `google.type.*` or `confluent.*` as references, so their definitions are built in.
+
+import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import protobuf from 'protobufjs';
+import type { RegisteredSchema } from './schema-registry.ts';
+
+/** protobufjs silently drops a field or an enum value named `__proto__`, so it is parsed under this name. */
+const ESCAPED_PROTO = '__moldau_proto__';
+
+/** The files that protobufjs ships as text, apart from `protobuf.common`. */
+const BUNDLED =
+  /^google\/(?:protobuf\/(?:api|descriptor|source_context|type)|api\/(?:annotations|http))\.proto$/;
+
+const enumOf = (name: string, values: string): string =>
+  `enum ${name} { ${values
+    .split(' ')
+    .map((value, number) => `${value} = ${number};`)
+    .join(' ')} }`;
+/** Numbers the fields from 1. */
+const messageOf = (name: string, fields: string, rest = ''): string =>
+  `message ${name} { ${fields
+    .split(', ')
+    .map((field, index) => `${field} = ${index + 1};`)
+    .join(' ')} ${rest} }`;
+
+/** The wire format of the files in `google/type/` (github.com/googleapis/googleapis), by file name. */
+const GOOGLE_TYPES: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    calendar_period: enumOf(
+      'CalendarPeriod',
+      'CALENDAR_PERIOD_UNSPECIFIED DAY WEEK FORTNIGHT MONTH QUARTER HALF YEAR',
+    ),
+    color: `import "google/protobuf/wrappers.proto"; ${messageOf('Color', 'float red, float green, float blue, google.protobuf.FloatValue alpha')}`,
+    date: messageOf('Date', 'int32 year, int32 month, int32 day'),
+    datetime: [
+      'import "google/protobuf/duration.proto";',
+      messageOf(
+        'DateTime',
+        'int32 year, int32 month, int32 day, int32 hours, int32 minutes, int32 seconds, int32 nanos',
+        'oneof time_offset { google.protobuf.Duration utc_offset = 8; TimeZone time_zone = 9; }',
+      ),
+      messageOf('TimeZone', 'string id, string version'),
+    ].join(' '),
+    dayofweek: enumOf(
+      'DayOfWeek',
+      'DAY_OF_WEEK_UNSPECIFIED MONDAY TUESDAY WEDNESDAY THURSDAY FRIDAY SATURDAY SUNDAY',
+    ),
+    decimal: messageOf('Decimal', 'string value'),
+    expr: messageOf('Expr', 'string expression, string title, string description, string location'),
+    fraction: messageOf('Fraction', 'int64 numerator, int64 denominator'),
+    interval: `import "google/protobuf/timestamp.proto"; ${messageOf('Interval', 'google.protobuf.Timestamp start_time, google.protobuf.Timestamp end_time')}`,
+    latlng: messageOf('LatLng', 'double latitude, double longitude'),
+    localized_text: messageOf('LocalizedText', 'string text, string language_code'),
+    money: messageOf('Money', 'string currency_code, int64 units, int32 nanos'),
+    month: enumOf(
+      'Month',
+      'MONTH_UNSPECIFIED JANUARY FEBRUARY MARCH APRIL MAY JUNE JULY AUGUST SEPTEMBER OCTOBER NOVEMBER DECEMBER',
+    ),
+    phone_number: `message PhoneNumber {
+    ${messageOf('ShortCode', 'string region_code, string number')}
+    oneof kind { string e164_number = 1; ShortCode short_code = 2; }
+    string extension = 3;
+  }`,
+    postal_address: messageOf(
+      'PostalAddress',
+      'int32 revision, string region_code, string language_code, string postal_code, string sorting_code, ' +
+        'string administrative_area, string locality, string sublocality, repeated string address_lines, ' +
+        'repeated string recipients, string organization',
+    ),
+    quaternion: messageOf('Quaternion', 'double x, double y, double z, double w'),
+    timeofday: messageOf('TimeOfDay', 'int32 hours, int32 minutes, int32 seconds, int32 nanos'),
+  }),
+);
+
+function builtInText(path: string): string | undefined {
+  if (BUNDLED.test(path))
+    return readFileSync(createRequire(import.meta.url).resolve(`protobufjs/${path}`), 'utf8');
+  if (path === 'confluent/type/decimal.proto')
+    return `syntax = "proto3"; package confluent.type; ${messageOf('Decimal', 'bytes value, uint32 precision, int32 scale')}`;
+  const body = GOOGLE_TYPES.get(/^google\/type\/(\w+)\.proto$/.exec(path)?.[1] ?? '');
+  return body === undefined ? undefined : `syntax = "proto3"; package google.type; ${body}`;
+}
+
+/** Returns the name of a field or an enum value as the schema has it. */
+export function originalName(name: string): string {
+  return name === ESCAPED_PROTO ? '__proto__' : name;
+}
+
+/**
+ * Returns the top-level messages of a schema, in the order of its text. An import that is neither a reference
+ * nor built in is skipped: such files usually define only options, and a missing type is reported by name.
+ *
+ * @throws Error from protobufjs if the schema is invalid
+ */
+export function parseProto({
+  text,
+  references,
+}: Pick<RegisteredSchema, 'text' | 'references'>): readonly protobuf.Type[] {
+  const root = new protobuf.Root();
+  const loaded = new Set<string>();
+  const load = (path: string): void => {
+    if (loaded.has(path)) return;
+    loaded.add(path);
+    const source = references.find(({ name }) => name === path)?.text ?? builtInText(path);
+    const json = protobuf.common.get(path);
+    if (json?.nested !== undefined) root.addJSON(json.nested);
+    else if (source !== undefined) parseInto(source);
+  };
+  const parseInto = (source: string): void => {
+    const { imports = [], weakImports = [] } = parse(source, root);
+    for (const path of [...imports, ...weakImports]) load(path);
+  };
+  parseInto(text);
+  for (const { name } of references) load(name);
+  // Extensions of the descriptor declare options, which do not affect the data.
+  root.deferred.length = 0;
+  root.resolveAll();
+  // `root` also holds the messages of imported files in the same package.
+  const own = parse(text, new protobuf.Root());
+  const namespace = own.package === undefined ? own.root : own.root.define(own.package);
+  return nestedMessages(namespace).map(({ fullName }) => root.lookupType(fullName));
+}
+
+/** Returns the messages that are declared directly in a package or a message. */
+export function nestedMessages(parent: protobuf.NamespaceBase): readonly protobuf.Type[] {
+  return parent.nestedArray.filter((each): each is protobuf.Type => each instanceof protobuf.Type);
+}
+
+function parse(source: string, root: protobuf.Root): protobuf.IParserResult {
+  return protobuf.parse(source.replaceAll(/\b__proto__\b/g, ESCAPED_PROTO), root, { keepCase: true });
+}

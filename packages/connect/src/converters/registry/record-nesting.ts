@@ -1,0 +1,57 @@
+// Decides where a typed Avro or Protobuf value turns into a `json` value. Those formats allow recursive types
+// and types whose expansion is exponential, but a DataSchema is a finite tree.
+//
+// A record is untyped if it is nested in a record of its own type, or if it is deeper than the schema could be
+// expanded within MAX_SCHEMA_FIELDS. Everything below an untyped record is untyped too.
+//
+// Invariants: the schema builder and the decoder apply the same rule, so values always match the schema.
+
+import { DataError } from '../../data/data-error.ts';
+import type { DataSchema } from '../../data/schema.ts';
+
+const MAX_SCHEMA_FIELDS = 20_000;
+const MAX_TYPED_DEPTH = 32;
+
+class TooManyFields extends Error {}
+
+/** The typed records that enclose the current position. Use one instance per traversal. */
+export class RecordNesting {
+  readonly #typedDepth: number;
+  readonly #open: object[] = [];
+  #fields = 0;
+
+  constructor(typedDepth: number) {
+    this.#typedDepth = typedDepth;
+  }
+
+  /** Enters a record and returns true, or returns false if the record is untyped here. */
+  enter(type: object): boolean {
+    if (this.#open.length >= this.#typedDepth || this.#open.includes(type)) return false;
+    this.#open.push(type);
+    return true;
+  }
+
+  leave(): void {
+    this.#open.pop();
+  }
+
+  /** Counts the fields that a schema builder has expanded. */
+  countFields(count: number): void {
+    this.#fields += count;
+    if (this.#fields > MAX_SCHEMA_FIELDS) throw new TooManyFields();
+  }
+}
+
+/** Builds a schema with as many typed levels as fit. @throws DataError if not even the root fits */
+export function expandSchema(build: (nesting: RecordNesting) => DataSchema): {
+  readonly schema: DataSchema;
+  readonly typedDepth: number;
+} {
+  for (let typedDepth = MAX_TYPED_DEPTH; typedDepth >= 1; typedDepth >>= 1)
+    try {
+      return { schema: build(new RecordNesting(typedDepth)), typedDepth };
+    } catch (error) {
+      if (!(error instanceof TooManyFields)) throw error;
+    }
+  throw new DataError(`The schema has more than ${MAX_SCHEMA_FIELDS} fields.`);
+}

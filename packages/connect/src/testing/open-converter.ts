@@ -1,0 +1,22 @@
+// Test support: opens a converter from its config, as a connector would.
+
+import assert from 'node:assert/strict';
+import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
+import type { Converter } from '../converters/converter.ts';
+import { planConversion } from '../plan-conversion.ts';
+
+/**
+ * @param name a short name such as `avro`, or a Java class name
+ * @param config the converter's configs without the `value.converter.` prefix
+ */
+export function openConverter(name: string, config: Readonly<Record<string, unknown>> = {}): Converter {
+  const problems: string[] = [];
+  const planned = planConversion(
+    { 'key.converter': undefined, 'value.converter': name, transforms: [], predicates: [] },
+    Object.fromEntries(Object.entries(config).map(([key, value]) => [`value.converter.${key}`, value])),
+    { of: 'test', providers: new Map() },
+    problems,
+  );
+  assert.deepEqual(problems, []);
+  return planned(new SimulatedClock()).value!;
+}
