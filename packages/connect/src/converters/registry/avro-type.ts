@@ -225,7 +225,7 @@ function scalar(kind: keyof typeof PRIMITIVES, attributes: Attributes): AvroScal
     const digits =
       Number.isSafeInteger(precision) && (precision as number) > 0 ? (precision as number) : undefined;
     // Confluent's converter writes precision 64 if the Connect schema has none, so its parameters take priority.
-    const described = own.name === DECIMAL && own.parameters?.['scale'] === String(scale as number);
+    const described = own.name === DECIMAL && own.parameters?.['scale'] === String(scale);
     const schema = described ? own : decimalSchema(isNumeric(scale) ? Number(scale) : Number.NaN, digits);
     checkScale(scaleOf(schema));
     return { kind, name: kind, schema, ...(digits === undefined ? {} : { precision: digits }) };
