@@ -112,7 +112,11 @@ void test("a source's records go through the transforms and get the envelope of 
   })) {
     assert.equal(headers.text('who'), 'ann');
     assert.deepEqual(JSON.parse(Buffer.from(value!).toString()), {
-      schema: { type: 'struct', optional: false, fields: valueSchema.fields.slice(1).map((field) => ({ ...field, optional: false })) },
+      schema: {
+        type: 'struct',
+        optional: false,
+        fields: valueSchema.fields.slice(1).map((field) => ({ ...field, optional: false })),
+      },
       payload: { card: '', sum: 5 },
     });
     break;

@@ -100,7 +100,12 @@ for (const { name } of TRANSFORMS)
         answer.error === undefined ? bare(answer) : 'an error',
       );
       // Java wraps or clamps an integer that is out of range. We reject the record.
-      if (name === 'Cast' && each.kafka.error === undefined && /The integer -?\d+ is outside the range/.test(ours.error ?? '')) overflows++;
+      if (
+        name === 'Cast' &&
+        each.kafka.error === undefined &&
+        /The integer -?\d+ is outside the range/.test(ours.error ?? '')
+      )
+        overflows++;
       else assert.deepEqual(got, wanted, JSON.stringify({ ...each, ours }));
     }
     assert.equal(overflows, name === 'Cast' ? 12 : 0);

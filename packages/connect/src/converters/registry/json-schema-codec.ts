@@ -68,7 +68,10 @@ export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat 
 }
 
 /** Returns a function that throws a DataError if JSON text violates the schema. Most sinks never call it. */
-function lazyValidator({ text, references }: Pick<RegisteredSchema, 'text' | 'references'>): (json: string) => void {
+function lazyValidator({
+  text,
+  references,
+}: Pick<RegisteredSchema, 'text' | 'references'>): (json: string) => void {
   let validator: Validator | undefined;
   const firstError = (json: string): string | undefined => {
     if (validator === undefined) {
