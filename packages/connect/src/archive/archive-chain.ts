@@ -8,7 +8,9 @@
 // renames them. If it dies before the renames, the partition's next owner completes them.
 //
 // Invariants: the store lets only one worker create a link, so a zombie worker cannot publish the same records
-// again. Old links are deleted, so a worker also checks that no newer link exists.
+// again. Old links are deleted, so a worker also checks that no newer link exists. A link that is read from the
+// store is untrusted: anything that can write into the archive can forge one. It never moves a file out of the
+// archive or into it.
 
 import type { TopicPartition } from '@moldau/client';
 import { ConnectorFailure, ReadAgain } from '../connector.ts';
@@ -30,6 +32,8 @@ interface Link {
 
 const RETAINED_LINKS = 20;
 const LINK = /^(\d{20})\.json$/;
+/** A `..` path segment. */
+const PARENT = /(?:^|[/\\])\.\.(?:[/\\]|$)/;
 
 export class ArchiveChain {
   readonly #store: FileStore;
@@ -94,7 +98,14 @@ export class ArchiveChain {
     const path = `${this.#directory}/${name}`;
     const text = Buffer.from(await this.#store.read(path)).toString();
     try {
-      return JSON.parse(text) as Link;
+      const link = JSON.parse(text) as Link;
+      const isValid =
+        Number.isSafeInteger(link.next) &&
+        link.files.every(
+          ({ from, to }) => from.startsWith(`${this.#directory}/`) && !PARENT.test(`${from}/${to}`),
+        );
+      if (!isValid) throw new Error('It has an invalid offset, or a path outside the archive.');
+      return link;
     } catch (cause) {
       throw new ConnectorFailure(`The archive's commit file ${path} is corrupt. Restore it.`, { cause });
     }

@@ -290,3 +290,23 @@ void test('writes buffered records to the disk when they exceed the memory budge
   await writer.take(records(0, 9), 9, never);
   assert.equal(peak, 40 * 2 ** 20);
 });
+
+void test('rejects a commit file that names a path outside the archive', async () => {
+  const draft = '_moldau/clicks/0/draft';
+  const links = [
+    { next: 1, files: [{ from: draft, to: '../outside/plugin' }] },
+    { next: 1, files: [{ from: draft, to: 'clicks/../../outside/plugin' }] },
+    // The directory part has the length of the real one.
+    { next: 1, files: [{ from: '../outside///////draft', to: 'clicks/stolen' }] },
+    { next: 1, files: [null] },
+    { next: 'x', files: [] },
+    null,
+  ];
+  for (const link of links) {
+    const disk = new SimulatedDisk();
+    const store = new FolderStore(disk, '/archive');
+    await store.claim(draft, Buffer.from('code'));
+    await store.claim(`_moldau/clicks/0/${'0'.repeat(20)}.json`, Buffer.from(JSON.stringify(link)));
+    await assert.rejects(worker(disk), /commit file .* is corrupt/, JSON.stringify(link));
+  }
+});
