@@ -1,4 +1,5 @@
 // Which settings of brokers may be changed while they run (KIP-226), and for whom.
+import { hasPlaceholder } from '@moldau/primitives/config-providers.ts';
 import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
 import { BROKER_SETTINGS } from './all-settings.ts';
 import { applyDynamicConfigs, type BrokerSettings } from './broker-settings.ts';
@@ -9,6 +10,7 @@ const LISTENER_PREFIX = /^listener\.name\.[^.]+\.(.+)$/;
 
 /**
  * Validates the dynamic configs that a broker resource would have after a change. Returns the first problem.
+ * The client receives it, so it never contains the value of a placeholder.
  * @param resourceName the broker id, or '' for the cluster-wide defaults
  */
 export function dynamicBrokerConfigProblem(
@@ -19,15 +21,34 @@ export function dynamicBrokerConfigProblem(
 ): string | undefined {
   const { configs, problems } = settings.placeholders.resolve(next);
   const defaults = resourceName === '' ? undefined : image.brokerConfigs.get('');
-  return (
+  const unresolved =
     listed(
       'Config providers can be set only in the static broker config',
       [...next.keys()].filter(isProviderConfig),
-    ) ??
-    problems[0] ??
-    brokerConfigProblem(configs, resourceName === '') ??
-    applyDynamicConfigs(settings, [defaults, next]).problems.find(isSaslProblem)
-  );
+    ) ?? problems[0];
+  if (unresolved !== undefined) return unresolved;
+  const isDefault = resourceName === '';
+  const problem =
+    brokerConfigProblem(configs, isDefault) ??
+    applyDynamicConfigs(settings, [defaults, next]).problems.find(isSaslProblem);
+  const names = [...(defaults ?? []), ...next]
+    .filter(([, text]) => hasPlaceholder(text))
+    .map(([name]) => name);
+  if (problem === undefined || names.length === 0) return problem;
+  // A check may quote a value split or trimmed, so searching the message for it is not enough. A message is safe if
+  // it also occurs when no placeholder is resolved.
+  const safe = [
+    brokerConfigProblem(next, isDefault),
+    brokerConfigProblem(withoutPlaceholders(next), isDefault),
+    ...applyDynamicConfigs(settings, [withoutPlaceholders(defaults), withoutPlaceholders(next)]).problems,
+  ];
+  return safe.includes(problem)
+    ? problem
+    : `Invalid value for one of the configurations [${names.join(', ')}]. The reason is hidden because it could reveal the value of a placeholder.`;
+}
+
+function withoutPlaceholders(configs: ConfigOverrides = new Map()): ConfigOverrides {
+  return new Map([...configs].filter(([, text]) => !hasPlaceholder(text)));
 }
 
 /** SASL configs take effect at the next startup, where an invalid one would stop the broker. */

@@ -5,10 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type TestContext } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
+import type { MetadataImage } from '../image/image.ts';
 import { createTopic } from '../testing/calls.ts';
 import { configOf, setConfig, topicResource } from '../testing/config-calls.ts';
 import { authenticate, handshake } from '../testing/login-calls.ts';
 import { simulate, type SimulatedCluster } from '../testing/simulated-cluster.ts';
+import { BROKER_SETTINGS } from './all-settings.ts';
+import { dynamicBrokerConfigProblem } from './broker-config-rules.ts';
 import { brokerSettingsFrom } from './broker-settings.ts';
 import { ConfigResourceType } from './config-resource.ts';
 
@@ -48,6 +51,25 @@ test('a placeholder that is unresolved or resolves to an invalid value is a prob
   const invalid = problemsOf('config.providers=env', 'num.partitions=${env:SECRET}');
   assert.match(invalid, /num\.partitions.*not a valid INT/);
   assert.doesNotMatch(invalid, /planted/);
+});
+
+test('the error for a dynamic config never contains the value of a placeholder', () => {
+  const { settings } = brokerSettingsFrom(SERVER_PROPERTIES, [], { ADMIN_PASSWORD: 'planted' });
+  const placeholder = '${env:ADMIN_PASSWORD}';
+  const problemOf = (configs: Record<string, string>, defaults: Record<string, string> = {}) => {
+    const brokerConfigs = new Map([['', new Map(Object.entries(defaults))]]);
+    const image = { brokerConfigs } as unknown as MetadataImage;
+    return dynamicBrokerConfigProblem(image, settings, '1', new Map(Object.entries(configs))) ?? '';
+  };
+  for (const name of BROKER_SETTINGS.keys())
+    for (const prefix of ['', 'listener.name.sasl_plaintext.'])
+      assert.doesNotMatch(problemOf({ [prefix + name]: placeholder }), /planted/i, prefix + name);
+  const mechanisms = { 'sasl.enabled.mechanisms': placeholder };
+  assert.match(problemOf(mechanisms), /sasl\.enabled\.mechanisms.*hidden/);
+  assert.doesNotMatch(problemOf({}, mechanisms), /planted/i);
+  // An error that does not depend on a resolved value keeps its text.
+  assert.match(problemOf({ 'broker.rack': placeholder }), /Cannot update these configs dynamically/);
+  assert.match(problemOf({ unknown: placeholder, 'sasl.enabled.mechanisms': 'NONE' }), /is NONE/);
 });
 
 /** A directory of secrets, and the broker configs that allow reading it. */
