@@ -1,4 +1,6 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
 import { after, test } from 'node:test';
 import { testDatabase } from '@moldau/broker/testing/test-database.ts';
 import { RetriableError } from '../../connector.ts';
@@ -27,3 +29,38 @@ test(
     await database.close();
   },
 );
+
+test('sends only the configured password, never PGPASSWORD of the process', async (t) => {
+  const { PGPASSWORD: original } = process.env;
+  process.env.PGPASSWORD = 'of-the-worker';
+  t.after(() => {
+    if (original === undefined) delete process.env.PGPASSWORD;
+    else process.env.PGPASSWORD = original;
+  });
+  // A hostile server answers the startup message with AuthenticationCleartextPassword.
+  const received: string[] = [];
+  const server = createServer((socket) => {
+    t.after(() => socket.destroy());
+    socket.on('error', () => {});
+    socket.once('data', () => {
+      socket.write(Buffer.from('520000000800000003', 'hex'));
+      socket.once('data', (message: Buffer) => {
+        if (message.toString('latin1', 0, 1) === 'p') received.push(message.subarray(5, -1).toString());
+        socket.destroy();
+      });
+    });
+  }).listen(0, '127.0.0.1');
+  t.after(() => server.close());
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  const url = parseConnectionUrl(`jdbc:postgresql://127.0.0.1:${port}/shop?sslmode=disable`);
+  for (const password of [undefined, '', 'configured']) {
+    const database = await PostgresDatabase.open({ url, user: 'ann', password });
+    await assert.rejects(
+      database.ping(),
+      password === 'configured' ? RetriableError : /"connection.password"/,
+    );
+    await database.close();
+  }
+  assert.deepEqual(received, ['configured']);
+});

@@ -67,7 +67,9 @@ export class PostgresDatabase {
           ssl,
           database: url.database,
           user: url.user ?? options.user,
-          password: url.password ?? options.password,
+          // Without a function, the driver falls back to PGPASSWORD and ~/.pgpass. It would send the worker's own
+          // password to any server that a connector names.
+          password: () => requirePassword(url.password ?? options.password),
           options: url.options,
           application_name: url.applicationName,
           max: options.maxConnections ?? 10,
@@ -134,6 +136,12 @@ export class PostgresDatabase {
     }
     throw failure;
   }
+}
+
+/** Called only if the server asks for a password. `classifyError` recognizes the message. */
+function requirePassword(password: string | undefined): string {
+  if (password === undefined || password === '') throw new Error('the password must be a non-empty string');
+  return password;
 }
 
 /** Moves the route that works to the front of `routes`. */
