@@ -8,6 +8,7 @@
 // - A sink cannot write over a plugin, with or without allowlists. That would turn records into code.
 // - On a worker, no connector can read or write a secret except through a config provider.
 
+import { resolve } from 'node:path';
 import { isAllowedPath } from '@moldau/primitives/allowed-paths.ts';
 import {
   ConfigProviderError,
@@ -111,10 +112,12 @@ export function pathProblems(
     if (localPaths === undefined || given[name] === undefined || settings[name] === undefined) return [];
     return localPaths.of(settings[name]).flatMap((path) => {
       if (path.includes('\0')) return `"${name}" contains a NUL character.`;
-      if (allowedPaths !== undefined && !isAllowedPath(path, allowedPaths))
+      // `link/..` differs between the kernel and path.resolve(), and a connector may use either.
+      const forms = [path, resolve(path)];
+      if (allowedPaths !== undefined && !forms.every((form) => isAllowedPath(form, allowedPaths)))
         return `"${name}" uses ${path}, which this worker does not allow. Start the worker with --allow-path.`;
       const plugin = localPaths.writes
-        ? protectedPaths.find((each) => isAllowedPath(each, [path]))
+        ? protectedPaths.find((each) => isAllowedPath(each, forms))
         : undefined;
       return plugin === undefined
         ? []
