@@ -20,7 +20,6 @@ import {
   fileProvider,
   namePattern,
 } from '@moldau/primitives/config-providers.ts';
-import type { ConnectorDefinition } from './connector.ts';
 import { type GivenSettings, SettingsError } from './settings/check-settings.ts';
 import type { Settings, SettingsOf } from './settings/setting.ts';
 
@@ -103,7 +102,7 @@ function namingFlag(flag: string, provider: ConfigProvider): ConfigProvider {
 
 /** Checks the local paths in a parsed config. Default values are exempt, because the config did not choose them. */
 export function pathProblems(
-  definition: ConnectorDefinition,
+  definition: { readonly settings: Settings },
   settings: SettingsOf<Settings>,
   given: GivenSettings,
   { allowedPaths, protectedPaths }: ConnectorAccess,

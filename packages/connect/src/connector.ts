@@ -140,6 +140,8 @@ export interface SinkDefinition<S extends Settings = Settings> {
   readonly unsupported?: Readonly<Record<string, string>>;
   /** Like `unsupported`, for features that a config may turn off with `false` or `none`. */
   readonly mustBeOff?: Readonly<Record<string, string>>;
+  /** Rewrites another vendor's config to this sink's names, and appends validation errors to `problems`. */
+  translate?(given: GivenSettings, problems: string[]): GivenSettings;
   /** Returns the defaults that depend on the class name or on other configs, as raw config values. */
   defaults?(given: GivenSettings): GivenSettings;
   /** Returns sentences about valid configs that have no effect in this combination. */

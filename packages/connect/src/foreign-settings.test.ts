@@ -4,9 +4,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { trustedAccess } from './connector-access.ts';
+import { trustedAccess, workerAccess } from './connector-access.ts';
 import { planConnectors } from './planned-connectors.ts';
 import type { GivenSettings, SettingsError } from './settings/check-settings.ts';
+import { shownConfig } from './shown-config.ts';
 
 type Planned = Awaited<ReturnType<typeof planConnectors>>[number];
 
@@ -113,4 +114,85 @@ void test('secrets lie in files, and are in no message', async () => {
   } finally {
     rmSync(folder, { recursive: true });
   }
+});
+
+void test("warns about a config that Kafka's transform ignores too, but not under our class names", async () => {
+  const config = {
+    ...INDEX,
+    transforms: 'a',
+    'transforms.a.type': 'org.apache.kafka.connect.transforms.Flatten$Value',
+    'transforms.a.lowercase.output': 'true',
+  };
+  assert.deepEqual((await plan(config)).passedOver, [
+    '"transforms.a.lowercase.output" has no effect: Kafka Connect ignores it too.',
+  ]);
+  assert.equal((await problems({ ...config, 'connector.class': 'search' })).length, 1);
+  const debezium = { ...config, 'transforms.a.type': 'io.debezium.transforms.ExtractNewRecordState' };
+  assert.equal((await problems(debezium)).length, 1);
+});
+
+void test('warns if a runtime config asks for another behaviour, and rejects an invalid value', async () => {
+  const same = {
+    name: 'shop',
+    'errors.log.enable': 'true',
+    'errors.log.include.messages': 'false',
+    'config.action.reload': 'none',
+  };
+  assert.deepEqual((await plan({ ...INDEX, ...same })).passedOver, []);
+  const other = {
+    name: 'x',
+    'errors.log.enable': 'false',
+    'errors.log.include.messages': 'true',
+    'config.action.reload': 'restart',
+  };
+  assert.equal((await plan({ ...INDEX, ...other })).passedOver.length, 4);
+  assert.match((await problems({ ...INDEX, 'errors.log.enable': 'yes' })).join(), /true or false/);
+  const source = { 'connector.class': 'http', topic: 'a', port: 1, 'tasks.max': 2 };
+  assert.deepEqual((await plan(source)).passedOver, ['"tasks.max" has no effect: a source has one task.']);
+  const handler = { transforms: 'a', 'transforms.a.type': 'TombstoneHandler' };
+  assert.match((await plan({ ...INDEX, ...handler })).passedOver.join(), /"transforms.a.behavior" is warn/);
+});
+
+void test("rejects overrides of the consumer's brokers and credentials", async () => {
+  for (const name of ['bootstrap.servers', 'sasl.jaas.config'])
+    assert.match((await problems({ ...INDEX, [`consumer.override.${name}`]: 'x' })).join(), /not supported/);
+});
+
+void test("checks a converter's truststore against the worker's allowed paths", async () => {
+  const shop = {
+    ...INDEX,
+    'value.converter': 'avro',
+    'value.converter.schema.registry.url': 'https://localhost',
+    'value.converter.schema.registry.ssl.truststore.location': '/etc/ca.jks',
+  };
+  assert.deepEqual(await problems(shop), []);
+  await assert.rejects(planConnectors({ shop }, { access: workerAccess({}, {}, []) }), /--allow-path/);
+});
+
+void test('translates an HTTP Sink V2 config with one API, and rejects what it cannot translate', async () => {
+  const config = {
+    'connector.class': 'io.confluent.connect.http.sink.GenericHttpSinkConnector',
+    topics: 'a,b',
+    'http.api.base.url': 'http://localhost:9006',
+    'api1.http.api.path': '/in/${topic}',
+    'api1.topics': 'b, a',
+    'api1.http.request.method': 'PUT',
+    'api1.http.request.headers': 'x-key: 1',
+    'connection.disallow.local.ips': 'false',
+  };
+  const { settings } = await plan(config);
+  assert.deepEqual(
+    ['http.api.url', 'request.method', 'headers', 'request.body.format'].map((name) => settings[name]),
+    ['http://localhost:9006/in/${topic}', 'PUT', 'x-key: 1', 'json'],
+  );
+  assert.equal(shownConfig(config, [])['api1.http.request.headers'], '********');
+  for (const [name, value] of Object.entries({
+    'apis.num': '2',
+    'api1.topics': 'a',
+    'api1.test.api': 'true',
+    'api1.http.request.body': '{}',
+    'api1.http.request.headers': 'x-key: ${key}',
+    'connection.disallow.local.ips': 'true',
+  }))
+    assert.ok((await problems({ ...config, [name]: value })).join().includes(`"${name}"`), name);
 });

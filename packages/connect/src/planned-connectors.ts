@@ -13,15 +13,10 @@ import {
   settingText,
 } from './settings/check-settings.ts';
 import { separateForeignConfigs } from './settings/foreign-configs.ts';
+import { checkRuntimeConfigs, runtimeConfigNames } from './settings/runtime-configs.ts';
 import type { Settings, SettingsOf } from './settings/setting.ts';
-import {
-  SINK_SETTINGS,
-  SINK_WITHOUT_EFFECT,
-  sinkProblems,
-  type SinkSettings,
-  withOwnNames,
-} from './sink/sink-settings.ts';
-import { SOURCE_SETTINGS, SOURCE_WITHOUT_EFFECT } from './source/source-settings.ts';
+import { SINK_SETTINGS, sinkProblems, type SinkSettings, withOwnNames } from './sink/sink-settings.ts';
+import { SOURCE_SETTINGS } from './source/source-settings.ts';
 
 interface Planned {
   readonly name: string;
@@ -127,14 +122,16 @@ function planOne(
   const before = problems.length;
   problems.push(...(foreign?.problems ?? []).map((problem) => `${name}: ${problem}`));
   const withoutEffect = {
-    ...(sink ? SINK_WITHOUT_EFFECT : SOURCE_WITHOUT_EFFECT),
+    ...runtimeConfigNames(definition.kind),
     ...definition.withoutEffect,
   };
   const passedOver = [...(foreign?.warnings ?? [])];
-  const passOver = hasOtherName(definition, given['connector.class'])
-    ? (what: string) => void passedOver.push(what)
-    : undefined;
-  const options = { of: name, providers: access.providers, withoutEffect, passOver };
+  const warn = (warning: string): void => void passedOver.push(warning);
+  const passOver = hasOtherName(definition, given['connector.class']) ? warn : undefined;
+  const checkPaths = (settings: Settings, values: SettingsOf<Settings>): readonly string[] =>
+    pathProblems({ settings }, values, values, access);
+  const options = { of: name, providers: access.providers, withoutEffect, passOver, warn, checkPaths };
+  passedOver.push(...checkRuntimeConfigs(definition.kind, given, options, problems));
   const all = checkSettings(settingsOf(definition), outsideConversion(given), options, problems);
   const common = all as SinkSettings | PlannedSource['common'];
   const conversion = planConversion(common, given, options, problems);

@@ -2,6 +2,7 @@
 
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 import { messageOf } from '../sink/patience.ts';
+import type { Transport } from './http-transport.ts';
 
 export interface HttpTarget {
   /** Such as `The search engine`. */
@@ -11,6 +12,8 @@ export interface HttpTarget {
   /** ms for a whole answer. */
   readonly timeout: number;
   readonly headers: Readonly<Record<string, string>>;
+  /** Default: the global fetch(). */
+  readonly transport?: Transport | undefined;
 }
 
 /** @throws Error that names the target when nothing answers in time */
@@ -22,12 +25,13 @@ export async function request(
 ): Promise<Response> {
   const late = AbortSignal.timeout(target.timeout);
   try {
-    return await fetch(url, {
+    return await (target.transport ?? fetch)(url, {
       ...init,
       headers: { ...target.headers, ...(init.headers as Record<string, string> | undefined) },
       signal: signal === undefined ? late : AbortSignal.any([late, signal]),
     });
   } catch (error) {
+    if (error instanceof ConnectorFailure) throw error;
     throw unreachable(target, url, late.aborted, error);
   }
 }

@@ -29,6 +29,10 @@ export interface CheckOptions {
   readonly withoutEffect?: Readonly<Record<string, string>>;
   /** Is told of names that are not known, which are passed over then, as Kafka Connect does; without it they are problems. */
   readonly passOver?: ((what: string) => void) | undefined;
+  /** Receives warnings about valid configs. */
+  readonly warn?: (warning: string) => void;
+  /** Returns errors for the local paths in a converter's or transform's configs. */
+  readonly checkPaths?: (settings: Settings, values: SettingsOf<Settings>) => readonly string[];
 }
 
 /** Checks all names of `given`; problems go to `problems`, and those settings have no value then. */
@@ -113,7 +117,8 @@ export function shownSettings(settings: Settings, given: GivenSettings): Record<
     Object.entries(given).map(([name, value]) => {
       // What is not known may be a password with a letter missing.
       const hidden =
-        settings[name]?.secret ?? /password|secret|token|credential|jaas|user\.info|key$/i.test(name);
+        settings[name]?.secret ??
+        /password|secret|token|credential|jaas|user\.info|key$|request\.(?:sensitive\.)?headers$/i.test(name);
       const text = settingText(value) ?? '';
       return [name, hidden || HAS_LOGIN.test(text) ? HIDDEN : text];
     }),

@@ -12,14 +12,25 @@ export interface ForeignConfigs {
   readonly warnings: readonly string[];
 }
 
-export function separateForeignConfigs(sink: SinkDefinition, given: GivenSettings): ForeignConfigs {
+const ONE_CLIENT = "a connector uses the worker's brokers and credentials. Run it on a worker that has these";
+
+/** Ignoring one of these would read another cluster, or read as another principal. */
+const CLIENT_OVERRIDES = Object.fromEntries(
+  ['bootstrap.servers', 'security.protocol', 'sasl.', 'ssl.'].map((name) => [
+    `consumer.override.${name}`,
+    ONE_CLIENT,
+  ]),
+);
+
+export function separateForeignConfigs(sink: SinkDefinition, written: GivenSettings): ForeignConfigs {
   const problems: string[] = [];
   const warnings: string[] = [];
+  const given = sink.translate?.(written, problems) ?? written;
   const remaining = Object.entries(given).filter(([name, value]) => {
     if (Object.hasOwn(sink.settings, name)) return true;
     const feature = findReason(sink.mustBeOff, name);
     if (feature !== undefined && /^(?:false|none)$/i.test(settingText(value) ?? '')) return false;
-    const unsupported = feature ?? findReason(sink.unsupported, name);
+    const unsupported = feature ?? findReason({ ...CLIENT_OVERRIDES, ...sink.unsupported }, name);
     const ignored = findReason(sink.withoutEffect, name);
     if (unsupported === undefined && ignored === undefined) return true;
     // Forms send every config, and leave the unused ones empty.

@@ -39,15 +39,6 @@ export const SINK_SETTINGS = {
 
 export type SinkSettings = SettingsOf<typeof SINK_SETTINGS>;
 
-/** Kafka Connect has them; here they have nothing to do. */
-export const SINK_WITHOUT_EFFECT: Readonly<Record<string, string>> = {
-  name: 'the name is the one in the list of connectors',
-  'config.action.reload': 'values are read when the process starts',
-  'header.converter': 'headers are passed on as bytes',
-  'errors.log.enable': 'what is passed over is always logged',
-  'errors.log.include.messages': 'the place of the record is logged, not its content',
-};
-
 /** Kafka Connect's names for what we have by another one. */
 const OTHER_NAMES: Readonly<Record<string, string>> = {
   'consumer.override.group.id': 'group.id',

@@ -12,10 +12,3 @@ export const SOURCE_SETTINGS = {
   'value.converter': optional(text('how values are written, likewise')),
   ...TRANSFORM_SETTINGS,
 };
-
-/** Kafka Connect has them; here they have nothing to do. */
-export const SOURCE_WITHOUT_EFFECT: Readonly<Record<string, string>> = {
-  name: 'the name is the one in the list of connectors',
-  'tasks.max': 'a source is one task',
-  'header.converter': 'headers are text in UTF-8',
-};

@@ -92,6 +92,21 @@ export const extractNewRecordState = defineTransform({
   },
 });
 
+/** The name of ExtractNewRecordState before Debezium 0.10. */
+export const unwrapFromEnvelope = defineTransform({
+  name: 'UnwrapFromEnvelope',
+  className: 'io.debezium.transforms.UnwrapFromEnvelope',
+  doc: 'the former name of ExtractNewRecordState',
+  settings: {
+    ...SETTINGS,
+    'drop.deletes': optional(flag('true means delete.handling.mode=drop, and false means none')),
+  },
+  open({ 'drop.deletes': drop, ...settings }, part) {
+    const mode = drop === undefined ? settings['delete.handling.mode'] : drop ? 'drop' : 'none';
+    return extractNewRecordState.open({ ...settings, 'delete.handling.mode': mode }, part);
+  },
+});
+
 function deleteHandling(settings: Config): {
   readonly deletes: Config['delete.handling.mode'];
   readonly keepTombstones: boolean;

@@ -87,7 +87,10 @@ function answerTo({ settings, record }: Case): Answer {
   }
 }
 
-for (const { name } of TRANSFORMS)
+// vendor-transforms.test.ts covers these. The golden file has no results for them.
+const WITHOUT_ORACLE = new Set(['ExtractNewDocumentState', 'TombstoneHandler', 'UnwrapFromEnvelope']);
+
+for (const { name } of TRANSFORMS.filter((each) => !WITHOUT_ORACLE.has(each.name)))
   void test(`${name} does what Kafka's does`, () => {
     const cases = LINES.filter((line): line is Case => 'settings' in line).filter(
       ({ settings }) => settings['transforms.a.type']!.split('.').at(-1)!.split('$')[0] === name,

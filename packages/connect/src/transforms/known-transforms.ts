@@ -1,9 +1,10 @@
-// Which transforms there are: all that Kafka Connect 4.3 comes with, and one of Debezium's.
+// Which transforms there are: all that Kafka Connect 4.3 comes with, and some of Debezium's and Confluent's.
 
 import { cast } from './cast.ts';
 import { dropHeaders } from './drop-headers.ts';
 import { extractField } from './extract-field.ts';
-import { extractNewRecordState } from './extract-new-record-state.ts';
+import { extractNewDocumentState } from './extract-new-document-state.ts';
+import { extractNewRecordState, unwrapFromEnvelope } from './extract-new-record-state.ts';
 import { filter } from './filter.ts';
 import { flatten } from './flatten.ts';
 import { headerFrom } from './header-from.ts';
@@ -16,6 +17,7 @@ import { replaceField } from './replace-field.ts';
 import { setSchemaMetadata } from './set-schema-metadata.ts';
 import { timestampConverter } from './timestamp-converter.ts';
 import { timestampRouter } from './timestamp-router.ts';
+import { tombstoneHandler } from './tombstone-handler.ts';
 import type { TransformDefinition } from './transform.ts';
 import { valueToKey } from './value-to-key.ts';
 
@@ -23,6 +25,7 @@ export const TRANSFORMS: readonly TransformDefinition[] = [
   cast,
   dropHeaders,
   extractField,
+  extractNewDocumentState,
   extractNewRecordState,
   filter,
   flatten,
@@ -36,5 +39,7 @@ export const TRANSFORMS: readonly TransformDefinition[] = [
   setSchemaMetadata,
   timestampConverter,
   timestampRouter,
+  tombstoneHandler,
+  unwrapFromEnvelope,
   valueToKey,
 ];

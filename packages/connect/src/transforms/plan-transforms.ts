@@ -116,7 +116,9 @@ function planStep(
     return (record) => record;
   }
   const before = problems.length;
-  const all = { ...found, settings: { ...found.settings, ...OF_ALL_TRANSFORMS } };
+  // kafka-transforms.test.ts compares the configs of Kafka's own transforms with their ConfigDefs.
+  const complete = found.className === undefined;
+  const all = { ...found, complete, settings: { ...found.settings, ...OF_ALL_TRANSFORMS } };
   const settings = checkSection(prefix, all, given, options, problems);
   const { predicate, negate } = settings as SettingsOf<typeof OF_ALL_TRANSFORMS>;
   const condition = predicate === undefined ? undefined : conditions.get(predicate);

@@ -4,6 +4,7 @@
 
 import { ConnectorFailure, RetriableError } from '../../connector.ts';
 import { basicLogin, exchange } from '../http-request.ts';
+import type { Transport } from '../http-transport.ts';
 
 export interface OAuthOptions {
   readonly tokenUrl: string;
@@ -15,6 +16,7 @@ export interface OAuthOptions {
   /** The field of the response that holds the token. */
   readonly tokenField: string;
   readonly timeoutMs: number;
+  readonly transport: Transport | undefined;
 }
 
 export class OAuthClient {
@@ -32,14 +34,20 @@ export class OAuthClient {
   }
 
   async #requestToken(signal: AbortSignal): Promise<string> {
-    const { tokenUrl, clientId, clientSecret, scope, mode, tokenField, timeoutMs } = this.#options;
+    const { tokenUrl, clientId, clientSecret, scope, mode, tokenField, timeoutMs, transport } = this.#options;
     const body = new URLSearchParams({
       grant_type: 'client_credentials',
       ...(scope === undefined ? {} : { scope }),
       ...(mode === 'url' ? { client_id: clientId, client_secret: clientSecret } : {}),
     });
     const headers = mode === 'header' ? basicLogin(clientId, clientSecret) : {};
-    const target = { called: 'The token endpoint', setting: 'oauth2.token.url', timeout: timeoutMs, headers };
+    const target = {
+      called: 'The token endpoint',
+      setting: 'oauth2.token.url',
+      timeout: timeoutMs,
+      headers,
+      transport,
+    };
     const { status, text } = await exchange(
       target,
       tokenUrl,

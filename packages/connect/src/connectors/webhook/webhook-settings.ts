@@ -16,10 +16,13 @@ import {
 } from '../../settings/setting.ts';
 import { javaPattern } from '../../transforms/java-pattern.ts';
 import { basicLogin } from '../http-request.ts';
+import { transportProblems, transportSettings } from '../http-transport.ts';
 import { RETRY_SETTINGS } from '../retry-settings.ts';
 import { signingKey } from './signature.ts';
 
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
+
+export const WEBHOOK_TRANSPORT = { tls: 'https.ssl.', proxy: 'http.proxy.' };
 
 export const WEBHOOK_SETTINGS = {
   'http.url': optional(
@@ -115,6 +118,7 @@ export const WEBHOOK_SETTINGS = {
       default: 'error_string',
     },
   ),
+  ...transportSettings(WEBHOOK_TRANSPORT),
 };
 
 export type WebhookSettings = SettingsOf<typeof WEBHOOK_SETTINGS>;
@@ -133,7 +137,7 @@ export function webhookDefaults(given: GivenSettings): GivenSettings {
 }
 
 export function webhookProblems(settings: WebhookSettings): readonly string[] {
-  const problems: string[] = [];
+  const problems = [...transportProblems(WEBHOOK_TRANSPORT, settings)];
   if ((settings['http.url'] === undefined) === (settings['http.api.url'] === undefined))
     problems.push('"http.url" is the URL that receives the records. Set either it or "http.api.url".');
   try {

@@ -2,7 +2,9 @@
 
 import { defineSink } from '../../connector.ts';
 import { firstLook } from '../../sink/first-look.ts';
-import { exchange, PROXY_UNSUPPORTED, TLS_UNSUPPORTED } from '../http-request.ts';
+import { exchange, type HttpTarget } from '../http-request.ts';
+import { createTransport } from '../http-transport.ts';
+import { HTTP_V2_CLASS, translateHttpV2 } from './http-v2-config.ts';
 import { OAuthClient } from './oauth-client.ts';
 import { WebhookRequests } from './webhook-requests.ts';
 import {
@@ -10,6 +12,7 @@ import {
   requestHeaders,
   tokenUrl,
   WEBHOOK_SETTINGS,
+  WEBHOOK_TRANSPORT,
   webhookDefaults,
   webhookProblems,
   type WebhookSettings,
@@ -26,7 +29,9 @@ export const webhook = defineSink({
   otherNames: [
     'io.aiven.kafka.connect.http.HttpSinkConnector',
     'io.confluent.connect.http.HttpSinkConnector',
+    HTTP_V2_CLASS,
   ],
+  translate: translateHttpV2,
   settings: WEBHOOK_SETTINGS,
   defaults: webhookDefaults,
   withoutEffect: {
@@ -39,11 +44,12 @@ export const webhook = defineSink({
     'reporter.':
       "reports are plain text, in the connector's own cluster, in topics with the broker's defaults",
   },
+  mustBeOff: { 'connection.disallow.': 'destination addresses are not filtered. Use a firewall' },
   unsupported: {
-    'https.ssl.': TLS_UNSUPPORTED,
+    'https.ssl.': 'only the truststore, keystore, key password and protocol configs are supported',
     'https.host.verifier.enabled': 'host names are always verified',
-    'http.ssl.': TLS_UNSUPPORTED,
-    'http.proxy.': PROXY_UNSUPPORTED,
+    'http.ssl.': 'use the https.ssl.* configs',
+    'http.proxy.': 'a proxy has only a host, a port, a user and a password',
     'oauth2.jwt.': 'only the client credentials grant is supported',
     'oauth2.client.headers': 'the token request has no custom headers',
     'oauth2.request.': 'the token request has the parameter names of RFC 6749',
@@ -61,16 +67,17 @@ export const webhook = defineSink({
       setting: settings['http.url'] === undefined ? 'http.api.url' : 'http.url',
       timeout: settings['http.request.timeout.ms'] ?? settings['http.timeout'] * 1000,
       headers: requestHeaders(settings),
+      transport: createTransport(WEBHOOK_TRANSPORT, settings),
     };
     // Any response shows that the receiver is reachable.
     const probed = requests.isTemplate ? new URL(requests.url).origin : requests.url;
     await firstLook(() => exchange(target, probed, { method: 'HEAD', redirect: 'manual' }), tell);
-    const oauth = authType(settings) === 'oauth2' ? createOAuthClient(settings, target.timeout) : undefined;
+    const oauth = authType(settings) === 'oauth2' ? createOAuthClient(settings, target) : undefined;
     return new WebhookWriter({ name, settings, clock, tell, produce, target, requests, oauth });
   },
 });
 
-function createOAuthClient(settings: WebhookSettings, timeoutMs: number): OAuthClient {
+function createOAuthClient(settings: WebhookSettings, { timeout, transport }: HttpTarget): OAuthClient {
   return new OAuthClient({
     tokenUrl: tokenUrl(settings)!,
     clientId: settings['oauth2.client.id']!,
@@ -78,6 +85,7 @@ function createOAuthClient(settings: WebhookSettings, timeoutMs: number): OAuthC
     scope: settings['oauth2.client.scope'],
     mode: settings['oauth2.client.authorization.mode'] ?? settings['oauth2.client.auth.mode'],
     tokenField: settings['oauth2.response.token.property'] ?? settings['oauth2.token.property'],
-    timeoutMs,
+    timeoutMs: timeout,
+    transport,
   });
 }

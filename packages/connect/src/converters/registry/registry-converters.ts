@@ -2,6 +2,7 @@
 // format's code is loaded when its first schema is needed.
 
 import { basicLogin } from '../../connectors/http-request.ts';
+import { createTransport, transportProblems, transportSettings } from '../../connectors/http-transport.ts';
 import {
   choice,
   flag,
@@ -39,6 +40,8 @@ function subjectStrategy(part: string) {
   );
 }
 
+const TRANSPORT = { tls: 'schema.registry.ssl.', proxy: 'proxy.' };
+
 /** The configs that all three converters have. */
 export const REGISTRY_SETTINGS = {
   'schema.registry.url': urls('the URLs of the schema registry. If one fails, the next is tried'),
@@ -68,6 +71,7 @@ export const REGISTRY_SETTINGS = {
   'subject.name.strategy': subjectStrategy('key or value without one of the two configs above'),
   'schemas.cache.config': whole('the maximum number of cached schemas', { default: 1000, min: 1 }),
   'request.timeout.ms': whole('the timeout of a request to the registry, in ms', { default: 10_000, min: 1 }),
+  ...transportSettings(TRANSPORT),
 };
 
 const EACH_RECORD = 'each record is checked against the schema that it is written with';
@@ -76,6 +80,8 @@ const COMMON = {
   aliases: {
     'schema.registry.basic.auth.user.info': 'basic.auth.user.info',
     'schema.registry.basic.auth.credentials.source': 'basic.auth.credentials.source',
+    'schema.registry.proxy.host': 'proxy.host',
+    'schema.registry.proxy.port': 'proxy.port',
     'schemas.cache.size': 'schemas.cache.config',
     'max.schemas.per.subject': 'schemas.cache.config',
   },
@@ -92,7 +98,7 @@ const COMMON = {
       return ['"basic.auth.credentials.source" requires "basic.auth.user.info".'];
     if (token === undefined && settings['bearer.auth.credentials.source'] !== undefined)
       return ['"bearer.auth.credentials.source" requires "bearer.auth.token".'];
-    return [];
+    return transportProblems(TRANSPORT, settings);
   },
 };
 
@@ -118,6 +124,7 @@ function open(
     called: 'The schema registry',
     setting: `${part}.converter.schema.registry.url`,
     timeout: settings['request.timeout.ms'],
+    transport: createTransport(TRANSPORT, settings),
     headers:
       token === undefined ? basicLogin(user, password.join(':')) : { authorization: `Bearer ${token}` },
   };

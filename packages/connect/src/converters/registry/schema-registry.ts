@@ -107,7 +107,7 @@ export class SchemaRegistry {
       return new ConverterWaits(message, { cause });
     };
     const { status, body } = await this.#send(`${this.#urls[index]}${path}`, init).catch((error: unknown) => {
-      throw unavailable(messageOf(error), error);
+      throw error instanceof ConnectorFailure ? error : unavailable(messageOf(error), error);
     });
     const success = status >= 200 && status < 300;
     if (success && isValid(body)) return body;

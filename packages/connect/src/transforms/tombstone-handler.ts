@@ -1,0 +1,30 @@
+// Confluent's TombstoneHandler: drops or rejects records whose value is null.
+
+import { DataError } from '../data/data-error.ts';
+import { choice } from '../settings/setting.ts';
+import { defineTransform } from './transform.ts';
+
+export const tombstoneHandler = defineTransform({
+  name: 'TombstoneHandler',
+  className: 'io.confluent.connect.transforms.TombstoneHandler',
+  doc: 'drops or rejects tombstones',
+  settings: {
+    behavior: choice(
+      'ignore drops a tombstone, and fail rejects it. warn drops it too, and is not logged',
+      ['ignore', 'warn', 'fail'],
+      {
+        default: 'warn',
+      },
+    ),
+  },
+  open:
+    ({ behavior }) =>
+    (record) => {
+      if (record.value.value !== null) return record;
+      if (behavior === 'fail')
+        throw new DataError('The record is a tombstone, and the behavior of TombstoneHandler is fail.');
+      return undefined;
+    },
+  warnings: ({ behavior }) =>
+    behavior === 'warn' ? ['"behavior" is warn, but tombstones are dropped without a log message.'] : [],
+});

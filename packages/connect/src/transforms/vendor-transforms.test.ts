@@ -1,0 +1,85 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { DataError } from '../data/data-error.ts';
+import { ExactNumber } from '../data/exact-number.ts';
+import { planTransforms } from './plan-transforms.ts';
+import type { DataRecord } from './transform.ts';
+
+function apply(config: Record<string, string>, value: unknown, key: unknown = null): DataRecord | undefined {
+  const problems: string[] = [];
+  const transform = planTransforms(
+    { transforms: ['a'], predicates: [] },
+    Object.fromEntries(Object.entries(config).map(([name, each]) => [`transforms.a.${name}`, each])),
+    { of: 'test', providers: new Map() },
+    problems,
+  );
+  assert.deepEqual(problems, []);
+  return transform!({
+    topic: 'clicks',
+    partition: 0,
+    offset: 0,
+    timestamp: 0,
+    key: { schema: undefined, value: key },
+    value: { schema: undefined, value },
+    headers: [],
+  });
+}
+
+void test('TombstoneHandler drops or rejects only tombstones', () => {
+  const type = 'io.confluent.connect.transforms.TombstoneHandler';
+  assert.equal(apply({ type, behavior: 'ignore' }, null), undefined);
+  assert.equal(apply({ type }, null), undefined);
+  assert.throws(() => apply({ type, behavior: 'fail' }, null), DataError);
+  assert.equal(apply({ type, behavior: 'fail' }, '')?.value.value, '');
+});
+
+void test('UnwrapFromEnvelope turns a delete into a tombstone if drop.deletes is false', () => {
+  const type = 'io.debezium.transforms.UnwrapFromEnvelope';
+  const deleted = { op: 'd', before: { id: 1 }, after: null };
+  assert.deepEqual(apply({ type }, { op: 'c', after: { id: 1 } })?.value.value, { id: 1 });
+  assert.equal(apply({ type }, deleted), undefined);
+  assert.equal(apply({ type, 'drop.deletes': 'false' }, deleted)?.value.value, null);
+});
+
+const MONGO = { type: 'io.debezium.connector.mongodb.transforms.ExtractNewDocumentState' };
+const KEY = { id: '{"$numberLong": "7"}' };
+
+void test('ExtractNewDocumentState converts Extended JSON without losing digits', () => {
+  const after = JSON.stringify({
+    _id: { $numberLong: '7' },
+    big: { $numberLong: '9007199254740993' },
+    owner: { id: { $oid: '596e275826f08b2730779e1f' }, tags: ['a'], none: null },
+    price: { $numberDecimal: '1.10' },
+    times: [{ $date: 5 }, { $date: { $numberLong: '-5' } }, { $date: '1970-01-01T00:00:01Z' }],
+    bytes: { $binary: 'AQI=', $type: '00' },
+  });
+  const { key, value } = apply(MONGO, { op: 'c', after }, KEY)!;
+  assert.deepEqual(key.value, { id: 7 });
+  assert.deepEqual(value.value, {
+    _id: 7,
+    big: new ExactNumber('9007199254740993'),
+    owner: { id: '596e275826f08b2730779e1f', tags: ['a'], none: null },
+    price: '1.10',
+    times: [new Date(5), new Date(-5), new Date(1000)],
+    bytes: Buffer.of(1, 2),
+  });
+  assert.deepEqual(
+    value.schema!.fields!.map(({ type }) => type),
+    ['int64', 'int64', 'struct', 'string', 'array', 'bytes'],
+  );
+});
+
+void test('ExtractNewDocumentState converts the key of a tombstone, and rejects partial documents', () => {
+  const tombstone = apply({ ...MONGO, 'drop.tombstones': 'false' }, null, KEY)!;
+  assert.deepEqual([tombstone.key.value, tombstone.value.value], [{ id: 7 }, null]);
+  assert.equal(apply(MONGO, null, KEY), undefined);
+  assert.equal(apply(MONGO, { op: 'd', after: null }, KEY), undefined);
+  for (const after of [
+    null,
+    '{',
+    '{"a": {"$minKey": 1}}',
+    '{"a": {"$date": "x"}}',
+    '{"a": {"$binary": "!"}}',
+  ])
+    assert.throws(() => apply(MONGO, { op: 'u', after }, KEY), DataError, String(after));
+});

@@ -1,0 +1,179 @@
+// Reads the keystores and truststores that Kafka's configs name: PEM, PKCS12 or JKS.
+//
+// Invariants: errors contain no keys or passwords. A truststore without certificates is an error.
+import crypto, { X509Certificate, type KeyObject } from 'node:crypto';
+import type { SecureContextOptions } from 'node:tls';
+
+/** A keystore or truststore cannot be used. */
+export class CertificateError extends Error {
+  override readonly name = 'CertificateError';
+}
+
+interface StoreSettings {
+  readonly location: string | undefined;
+  readonly password: string | undefined;
+}
+
+export interface Keystore extends StoreSettings {
+  /** The certificate chain and the key as PEM text, if there is no file. */
+  readonly chain?: string | undefined;
+  readonly key?: string | undefined;
+  readonly keyPassword: string | undefined;
+}
+
+export interface Truststore extends StoreSettings {
+  /** PEM text, if there is no file. */
+  readonly certificates?: string | undefined;
+}
+
+/** Imports jks-js. The caller supplies it, so that the client does not depend on that library. */
+export type LoadJks = () => Promise<{
+  readonly default: {
+    toPem(
+      file: Buffer,
+      password: string,
+      keyPassword?: string,
+    ): Record<string, { key?: string; cert?: string; ca?: string }>;
+  };
+}>;
+
+const JKS_MAGIC = 0xfeedfeed;
+const PEM_CERTIFICATE = '-----BEGIN CERTIFICATE-----';
+
+/** The key and its certificates, as options of `node:tls`. @throws CertificateError (rejects) */
+export async function loadKeystore(
+  store: Keystore,
+  file: Uint8Array | undefined,
+  loadJks: LoadJks,
+): Promise<SecureContextOptions> {
+  const { password, keyPassword } = store;
+  if (file !== undefined && formatOf(file) === 'PKCS12') {
+    if (parsePKCS12 === undefined)
+      return { pfx: Buffer.from(file), ...(password === undefined ? {} : { passphrase: password }) };
+    const { key, chain } = readPkcs12(store, file);
+    if (key === undefined) throw new CertificateError(`${describe(store)} contains no private key.`);
+    return { key: key.export({ type: 'pkcs8', format: 'pem' }), cert: chain.join('') };
+  }
+  if (file !== undefined && formatOf(file) === 'JKS') {
+    const entry = (await readJavaStore(store, file, loadJks, keyPassword)).find(
+      ({ key }) => key !== undefined,
+    );
+    if (entry === undefined) throw new CertificateError(`${describe(store)} contains no private key.`);
+    return { key: entry.key, cert: entry.cert };
+  }
+  const text = file === undefined ? undefined : Buffer.from(file).toString('latin1');
+  const [key, cert] = [normalizePem(text ?? store.key ?? ''), normalizePem(text ?? store.chain ?? '')];
+  if (!key.includes('PRIVATE KEY-----') || !cert.includes(PEM_CERTIFICATE))
+    throw new CertificateError(
+      `${describe(store)} must contain a private key (-----BEGIN PRIVATE KEY-----) and its certificates (${PEM_CERTIFICATE}).`,
+    );
+  const passphrase = keyPassword ?? password;
+  return { key, cert, ...(passphrase === undefined ? {} : { passphrase }) };
+}
+
+/** The trusted certificates as PEM. Undefined if there is no truststore, so the system's CAs apply. */
+export async function loadTruststore(
+  store: Truststore,
+  file: Uint8Array | undefined,
+  loadJks: LoadJks,
+): Promise<string | undefined> {
+  if (file === undefined && store.certificates === undefined) return undefined;
+  const ca = normalizePem(
+    file === undefined ? (store.certificates ?? '') : await trustedIn(store, file, loadJks),
+  );
+  // Node would fall back to the system's CAs.
+  if (!ca.includes(PEM_CERTIFICATE))
+    throw new CertificateError(`${describe(store)} contains no trusted certificate.`);
+  return ca;
+}
+
+/** Java trusts a store's certificate entries and the first certificate of each key entry. */
+async function trustedIn(store: StoreSettings, file: Uint8Array, loadJks: LoadJks): Promise<string> {
+  const format = formatOf(file);
+  if (format === 'PEM') return Buffer.from(file).toString('latin1');
+  if (format === 'PKCS12' && parsePKCS12 !== undefined) {
+    try {
+      const { chain, others } = readPkcs12(store, file);
+      return [...chain.slice(0, 1), ...others].join('');
+    } catch {
+      // jks-js can also read the RC2 encryption that Java 8 uses. It reports any other error again.
+    }
+  }
+  const entries = await readJavaStore(store, file, loadJks);
+  return entries
+    .map(({ ca, cert }) => ca ?? (cert === undefined ? '' : new X509Certificate(cert).toString()))
+    .join('\n');
+}
+
+/** Java also detects the format from the content, whatever `ssl.keystore.type` says. */
+function formatOf(file: Uint8Array): 'PEM' | 'PKCS12' | 'JKS' {
+  if (file.length < 4) return 'PEM';
+  if (Buffer.from(file).readUInt32BE() === JKS_MAGIC) return 'JKS';
+  return file[0] === 0x30 ? 'PKCS12' : 'PEM';
+}
+
+/** Restores the line breaks that .properties continuations remove. Kafka ignores all whitespace in PEM. */
+function normalizePem(text: string): string {
+  return text.replaceAll(
+    /-----BEGIN ([A-Z\d ]+)-----([\sA-Za-z\d+/=]*)-----END \1-----/g,
+    (_, label: string, body: string) => {
+      const lines = body.replaceAll(/\s/g, '').replaceAll(/.{1,64}/g, '$&\n');
+      return `\n-----BEGIN ${label}-----\n${lines}-----END ${label}-----\n`;
+    },
+  );
+}
+
+interface Pkcs12 {
+  readonly privateKey: KeyObject | null;
+  readonly certificate: X509Certificate | null;
+  readonly additionalCertificates: readonly X509Certificate[];
+}
+
+/** Missing in Node 24 and in @types/node. */
+const { parsePKCS12 } = crypto as {
+  parsePKCS12?: (file: Uint8Array, options: { passphrase: string | undefined }) => Pkcs12;
+};
+
+/** Splits the store's certificates into the key's chain, leaf first, and all others. */
+function readPkcs12(store: StoreSettings, file: Uint8Array) {
+  let parsed: Pkcs12;
+  try {
+    parsed = parsePKCS12!(file, { passphrase: store.password });
+  } catch (error) {
+    throw unusable(store, error);
+  }
+  const others = [...parsed.additionalCertificates];
+  const chain = parsed.certificate === null ? [] : [parsed.certificate];
+  for (const certificate of chain) {
+    if (certificate.checkIssued(certificate)) break;
+    const issuer = others.findIndex((other) => certificate.checkIssued(other));
+    if (issuer >= 0) chain.push(...others.splice(issuer, 1));
+  }
+  return { key: parsed.privateKey ?? undefined, chain, others };
+}
+
+/** The entries of a store that Java wrote, as PEM. */
+async function readJavaStore(store: StoreSettings, file: Uint8Array, loadJks: LoadJks, keyPassword?: string) {
+  const { default: jks } = await loadJks();
+  try {
+    return Object.values(jks.toPem(Buffer.from(file), store.password ?? '', keyPassword));
+  } catch (error) {
+    throw new CertificateError(
+      `${describe(store)} cannot be read as a Java keystore: ${(error as Error).message}. Check the password, or convert the store to PEM.`,
+    );
+  }
+}
+
+/** Explains an error of OpenSSL about a store. */
+export function unusable(store: StoreSettings, error: unknown): CertificateError {
+  const { code, message } = error as NodeJS.ErrnoException;
+  if (code !== 'ERR_CRYPTO_UNSUPPORTED_OPERATION')
+    return new CertificateError(`${describe(store)} cannot be used: ${message}`);
+  return new CertificateError(
+    `${describe(store)} is a legacy PKCS12 file (RC2 encryption), which OpenSSL 3 does not load. Convert it with ` +
+      `"openssl pkcs12 -legacy -in ${store.location} -out keystore.pem", then set ssl.keystore.type=PEM, ` +
+      'ssl.keystore.location=keystore.pem and ssl.key.password to the new pass phrase.',
+  );
+}
+
+const describe = (store: StoreSettings): string => store.location ?? 'The inline PEM config';
