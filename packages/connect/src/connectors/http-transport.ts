@@ -11,16 +11,7 @@ import { Readable } from 'node:stream';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { loadKeystore, loadTruststore } from '@moldau/runtime/node/key-stores.ts';
 import { ConnectorFailure } from '../connector.ts';
-import {
-  choice,
-  optional,
-  readablePath,
-  secret,
-  type Setting,
-  type SettingsOf,
-  text,
-  whole,
-} from '../settings/setting.ts';
+import { choice, optional, readablePath, secret, type SettingsOf, text, whole } from '../settings/setting.ts';
 import { messageOf } from '../sink/patience.ts';
 
 const storeType = optional(
@@ -64,7 +55,7 @@ export interface TransportPrefixes {
 export type Transport = (url: string, init: RequestInit) => Promise<Response>;
 
 /** Returns the configs of a transport under the given prefixes. */
-export function transportSettings({ tls, proxy }: TransportPrefixes): Readonly<Record<never, Setting>> {
+export function transportSettings({ tls, proxy }: TransportPrefixes): object {
   return Object.fromEntries([
     ...Object.entries(TLS_SETTINGS).map(([name, setting]) => [tls + name, setting]),
     ...Object.entries(PROXY_SETTINGS).map(([name, setting]) => [proxy + name, setting]),

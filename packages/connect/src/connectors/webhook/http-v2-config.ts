@@ -58,7 +58,7 @@ export function translateHttpV2(given: GivenSettings, problems: string[]): Given
     if (value === '') return [];
     const v1Name = V1_NAMES.get(name);
     if (v1Name === undefined) problems.push(`"${name}" is not supported. Remove it.`);
-    else if (/headers$/.test(name) && /\$\{[^:}]*\}/.test(settingText(value) ?? ''))
+    else if (name.endsWith('headers') && /\$\{[^:}]*\}/.test(settingText(value) ?? ''))
       problems.push(`"${name}" contains a template variable. Only the URL can have one.`);
     else return [[v1Name, value] as const];
     return [];
