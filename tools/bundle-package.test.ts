@@ -33,7 +33,7 @@ test('no package of ours has to be installed, and those of others are named with
   const all = new Set(readdirSync(folder).flatMap(importsOf));
   const packages = [...all].filter((from) => !from.startsWith('./') && !from.startsWith('node:'));
   assert.deepEqual(
-    packages.filter((name) => !(name in needed)),
+    packages.filter((specifier) => !(/^(?:@[^/]+\/)?[^/]+/.exec(specifier)![0] in needed)),
     [],
   );
   assert.ok(packages.includes('commander'));

@@ -14,7 +14,7 @@ const TOOLS = {
   groups: 'org.apache.kafka.tools.consumer.group.ConsumerGroupCommand',
   shares: 'org.apache.kafka.tools.consumer.group.ShareGroupCommand',
   streams: 'org.apache.kafka.tools.streams.StreamsGroupCommand',
-  configs: 'kafka.admin.ConfigCommand',
+  configs: 'org.apache.kafka.tools.ConfigCommand',
   offsets: 'org.apache.kafka.tools.GetOffsetShell',
 } as const;
 const CONSOLE_CONSUMER = 'org.apache.kafka.tools.consumer.ConsoleConsumer';
@@ -73,7 +73,13 @@ export class JavaTools {
 
   /** Runs a tool to its end and gives what it printed. */
   run(tool: keyof typeof TOOLS, args: readonly string[], input: string = ''): Promise<string> {
-    return this.#runner.run(TOOLS[tool], ['--bootstrap-server', this.#bootstrap, ...args], input);
+    // Kafka 4.4 moved ConfigCommand to the tools package.
+    const isOld = tool === 'configs' && this.version.startsWith('4.3.');
+    return this.#runner.run(
+      isOld ? 'kafka.admin.ConfigCommand' : TOOLS[tool],
+      ['--bootstrap-server', this.#bootstrap, ...args],
+      input,
+    );
   }
 
   /** The arguments of `java` for a console consumer, which is a process of its own: it must be possible to kill it. */
