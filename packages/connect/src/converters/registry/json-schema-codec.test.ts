@@ -65,3 +65,15 @@ void test('validates written values, and read values only on request', () => {
   assert.deepEqual(codecOf(ORDER).read(invalid).value, { id: null, price: 1 });
   assert.throws(() => codecOf(ORDER, true).read(invalid), /violates its JSON Schema/);
 });
+
+void test('names NaN and the infinities when it rejects them', () => {
+  const format = jsonSchemaFormat();
+  const field = 'a/b c';
+  const schema = { type: 'struct', fields: [{ field, type: 'double', optional: true }] } as const;
+  const codec = format.codecOf({ text: format.schemaFor(schema), references: [] });
+  for (const number of [Number.NaN, Infinity, -Infinity])
+    assert.throws(() => codec.write({ schema, value: { [field]: number } }), {
+      name: 'DataError',
+      message: new RegExp(`A JSON number cannot be ${number}\\.$`),
+    });
+});

@@ -27,6 +27,8 @@ export interface JsonSchemaOptions {
   readonly validateOnRead?: boolean;
 }
 
+const NON_FINITE: ReadonlySet<unknown> = new Set(['NaN', 'Infinity', '-Infinity']);
+
 export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat {
   const { plainDecimals = false, replaceNull = false, validateOnRead = false } = options;
   const widened = new SchemaCache(1000);
@@ -86,7 +88,11 @@ function lazyValidator({
       isPlainObject(each) ? Object.setPrototypeOf(each, null) : each,
     );
     const error = validator.validate(instance).errors.at(-1);
-    return error === undefined ? undefined : `${error.instanceLocation}: ${error.error}`;
+    if (error === undefined) return undefined;
+    // These numbers are encoded as strings, so the validator's message would name the wrong type.
+    const found = error.keyword === 'type' ? valueAt(instance, error.instanceLocation) : undefined;
+    const hint = NON_FINITE.has(found) ? ` A JSON number cannot be ${found as string}.` : '';
+    return `${error.instanceLocation}: ${error.error}${hint}`;
   };
   return (json) => {
     let message: string | undefined;
@@ -100,6 +106,15 @@ function lazyValidator({
     if (message !== undefined)
       throw new DataError(`The value violates its JSON Schema at ${message.slice(0, 300)}`);
   };
+}
+
+/** Resolves a JSON Pointer in its URI fragment form (RFC 6901). */
+function valueAt(root: unknown, pointer: string): unknown {
+  const names = pointer
+    .split('/')
+    .slice(1)
+    .map((step) => decodeURI(step).replaceAll('~1', '/').replaceAll('~0', '~'));
+  return names.reduce((parent, name) => (parent as Record<string, unknown> | undefined)?.[name], root);
 }
 
 function draftOf({ $schema }: Schema): SchemaDraft {
