@@ -1,0 +1,200 @@
+// Behaviour of the search sink that only a real search engine can show: mappings, versions and broken connections.
+
+import assert from 'node:assert/strict';
+import { RetriableError, type SinkRecord } from '@moldau/connect';
+import { parseJson } from '@moldau/connect/data/json.ts';
+import { decimalSchema, TIMESTAMP } from '@moldau/connect/data/schema.ts';
+import { startCuttingProxy } from '@moldau/connect/testing/cutting-proxy.ts';
+import { bring, openSink, sinkRecord } from '@moldau/connect/testing/open-sink.ts';
+
+/** One index of a running search engine. */
+export class TestIndex {
+  readonly port: number;
+  readonly name: string;
+
+  constructor(port: number, name: string) {
+    this.port = port;
+    this.name = name;
+  }
+
+  /** Writes with Confluent's class name. Returns the rejections, each as `offset: message`. */
+  async write(
+    config: object,
+    records: readonly SinkRecord[],
+    beforeFlush = (): void => {},
+  ): Promise<readonly string[]> {
+    const sink = await openSink({
+      'connector.class': 'io.confluent.connect.elasticsearch.ElasticsearchSinkConnector',
+      'connection.url': `http://127.0.0.1:${this.port}`,
+      'read.timeout.ms': 120_000,
+      index: this.name,
+      ...config,
+    });
+    const writer = await sink.openPartition(records[0]!, new AbortController().signal);
+    beforeFlush();
+    return bring(writer, records);
+  }
+
+  async call(method: string, path: string, body?: object): Promise<Record<string, unknown>> {
+    const response = await fetch(`http://127.0.0.1:${this.port}/${this.name}${path}`, {
+      method,
+      headers: { 'content-type': 'application/json' },
+      body: body === undefined ? null : JSON.stringify(body),
+    });
+    assert.ok(response.ok, `${method} ${path}: ${response.status}`);
+    return (await response.json()) as Record<string, unknown>;
+  }
+
+  async documents(): Promise<Record<string, unknown>> {
+    await this.call('POST', '/_refresh');
+    const { hits } = (await this.call('GET', '/_search?size=100')) as {
+      hits: { hits: { _id: string; _source: unknown }[] };
+    };
+    return Object.fromEntries(hits.hits.map(({ _id, _source }) => [_id, _source]));
+  }
+
+  async sum(field: string): Promise<number> {
+    await this.call('POST', '/_refresh');
+    const { aggregations } = await this.call('POST', '/_search', { aggs: { total: { sum: { field } } } });
+    return (aggregations as { total: { value: number } }).total.value;
+  }
+}
+
+const KEYLESS = { 'key.ignore': true };
+const json = (...texts: readonly string[]): SinkRecord[] =>
+  texts.map((text, at) => sinkRecord(at, `k${at}`, parseJson(text)));
+
+export const SEARCH_CASES: Readonly<Record<string, (index: TestIndex) => Promise<void>>> = {
+  async 'the prices 10.0 and 0.99 add up to 10.99, with and without a schema'(index) {
+    await index.write({ 'schema.ignore': true }, json('{"plain":10.0}'));
+    await index.write(
+      { 'schema.ignore': true },
+      json('{"plain":10.0,"mixed":10}', '{"plain":0.99,"mixed":0.99}'),
+    );
+    const valueSchema = { type: 'struct', fields: [{ ...decimalSchema(2), field: 'typed' }] } as const;
+    await index.write(
+      KEYLESS,
+      json('{"typed":10.00}', '{"typed":0.99}').map((record) => ({ ...record, valueSchema })),
+    );
+    for (const field of ['plain', 'mixed', 'typed']) assert.equal(await index.sum(field), 10.99);
+  },
+
+  async 'a fraction is rejected for an integer field, also if a dynamic template has just created it'(index) {
+    const template = { integers: { match_mapping_type: 'long', mapping: { type: 'integer' } } };
+    await index.call('PUT', '', {
+      mappings: { dynamic_templates: [template], properties: { at: { type: 'long' } } },
+    });
+    const rejected = await index.write(
+      {},
+      json('{"a":{"n":10}}', '{"a":{"n":0.99}}', '{"a.n":"0.5"}', '{"a":{"n":2.0}}'),
+    );
+    assert.deepEqual(
+      rejected.map((each) => /^(\d): .*maps the field as integer/.exec(each)?.[1]),
+      ['1', '2'],
+    );
+    assert.equal(await index.sum('a.n'), 12);
+    const valueSchema = {
+      type: 'struct',
+      fields: [{ field: 'at', type: 'int64', name: TIMESTAMP }],
+    } as const;
+    await index.write({}, [{ ...sinkRecord(9, 'time', { at: new Date(7) }), valueSchema }]);
+    assert.equal(await index.sum('at'), 7);
+  },
+
+  async 'only the documents that the mapping cannot hold are rejected'(index) {
+    const wide = JSON.stringify(Object.fromEntries(Array.from({ length: 1700 }, (_, n) => [`c${n}`, 1])));
+    const rejected = await index.write(
+      {},
+      json(wide, '{"":1}', '{".":1}', '{"_id":1}', '{"n":0.5}', '{"n":{"m":1}}', '7'),
+    );
+    assert.deepEqual([rejected.length, await index.documents()], [6, { k4: { n: 0.5 } }]);
+  },
+
+  async 'records of two topics that are routed to one index do not collide'(index) {
+    for (const originalTopic of ['eu', 'us'])
+      await index.write(
+        KEYLESS,
+        json('{}', '{}', '{}').map((record) => ({ ...record, originalTopic })),
+      );
+    assert.equal(Object.keys(await index.documents()).length, 6);
+  },
+
+  async 'a null value is rejected by default, and deletes only if configured'(index) {
+    const records = [sinkRecord(0, 'k', { n: 1 }), sinkRecord(1, 'k', null)];
+    assert.match((await index.write({}, records)).join(), /^1: .*behavior.on.null.values/);
+    assert.deepEqual(await index.documents(), { k: { n: 1 } });
+    await index.write({ 'behavior.on.null.values': 'delete' }, records);
+    assert.deepEqual(await index.documents(), {});
+  },
+
+  async 'a key that moves to a partition with lower offsets is updated'(index) {
+    await index.write({}, [sinkRecord(5, 'a', { v: 'old' }), sinkRecord(6, 'b', { v: 'old' })]);
+    const moved = [
+      sinkRecord(0, 'a', { v: 1 }),
+      sinkRecord(1, 'a', { v: 2 }),
+      sinkRecord(2, 'b', { v: 3 }),
+      sinkRecord(6, 'b', { v: 4 }),
+    ];
+    await index.write(
+      {},
+      moved.map((record) => ({ ...record, partition: 1 })),
+    );
+    assert.deepEqual(await index.documents(), { a: { v: 2 }, b: { v: 4 } });
+    await index.write({ 'behavior.on.version.conflict': 'ignore' }, [sinkRecord(0, 'a', { v: 'late' })]);
+    assert.deepEqual((await index.documents())['a'], { v: 2 });
+  },
+
+  async 'an upsert keeps stored fields, and rejects a number that it would round'(index) {
+    await index.write({}, json('{"a":1}'));
+    const rejected = await index.write(
+      { 'write.method': 'upsert' },
+      json('{"b":2}', '{"c":1.123456789012345678}'),
+    );
+    assert.match(rejected.join(), /^1: .*would round/);
+    assert.deepEqual(await index.documents(), { k0: { a: 1, b: 2 } });
+  },
+
+  async 'a data stream keeps every record of a key, once'({ port, name }) {
+    const stream = new TestIndex(port, `logs-${name}-clicks`);
+    const records = [0, 1, 2].map((n) => sinkRecord(n, 'host', { n }));
+    for (const _ of ['first attempt', 'retry'])
+      assert.deepEqual(
+        await stream.write({ 'data.stream.type': 'LOGS', 'data.stream.dataset': name }, records),
+        [],
+      );
+    assert.equal(Object.keys(await stream.documents()).length, 3);
+  },
+
+  async 'a write block or a closed index is retried instead of rejecting records'(index) {
+    await index.call('PUT', '', { settings: { 'index.blocks.write': true } });
+    await assert.rejects(index.write({}, json('{"n":1}')), RetriableError);
+    await index.call('PUT', '/_settings', { 'index.blocks.write': false });
+    await index.call('POST', '/_close');
+    await assert.rejects(index.write({}, json('{"n":1}')), RetriableError);
+  },
+
+  async 'a batch is complete after a retry when the connection breaks at any step'({ port, name }) {
+    const proxy = await startCuttingProxy(port);
+    try {
+      const steps = await proxy.atEveryStep(async (arm, step) => {
+        const index = new TestIndex(port, `${name}_${step}`);
+        const config = { 'connection.url': `http://127.0.0.1:${proxy.port}`, 'bulk.size.bytes': 250 };
+        const records = [{ n: 1 }, { n: 'x' }, { n: 0.5 }, { n: 2 }].map((value, at) =>
+          sinkRecord(at, 'abca'[at], value),
+        );
+        const rejected = await index.write(config, records, arm).catch((error: unknown) => {
+          assert.ok(error instanceof RetriableError, String(error));
+          return index.write(config, records);
+        });
+        assert.deepEqual(
+          [rejected.length, await index.documents(), await index.sum('n')],
+          [1, { a: { n: 2 }, c: { n: 0.5 } }, 2.5],
+        );
+        await index.call('DELETE', '');
+      });
+      assert.ok(steps >= 7, `${steps} steps`);
+    } finally {
+      proxy.close();
+    }
+  },
+};
