@@ -102,3 +102,11 @@ void test('reads records without an envelope if schema.content is set', () => {
   });
   assert.deepEqual(read('5', fixed), new Date(5));
 });
+
+void test('decimal.format=NUMERIC applies to defaults, and keeps a negative scale in the exponent', () => {
+  const numeric = converter(true, false, 'NUMERIC');
+  const schema = { type: 'bytes', name: DECIMAL, parameters: { scale: '-2' }, default: 'Aw==' } as const;
+  const text = written({ schema, value: new ExactNumber('1200') }, numeric);
+  assert.match(text, /"default":3E\+2\},"payload":12E\+2\}$/);
+  assert.equal(String(read(text, numeric)), '1200');
+});

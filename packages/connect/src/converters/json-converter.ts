@@ -13,7 +13,7 @@ import { stringifyJson } from '../data/payload.ts';
 import { type Data, isPlainObject } from '../data/schema.ts';
 import { choice, flag, optional, text, whole } from '../settings/setting.ts';
 import { defineConverter, NO_REGISTRY_CONFIGS } from './converter.ts';
-import { envelopeSchemaText, readEnvelopeSchema } from './json-envelope.ts';
+import { envelopeSchemaText, numericEnvelopeSchemaText, readEnvelopeSchema } from './json-envelope.ts';
 import { SchemaCache } from './schema-cache.ts';
 
 export const jsonConverter = defineConverter({
@@ -54,9 +54,11 @@ export const jsonConverter = defineConverter({
     const envelope = settings['schemas.enable'] ?? (byClass || fixedSchema !== undefined);
     const style = {
       plainDecimals: settings['decimal.format'] === 'NUMERIC',
+      javaScale: true,
       replaceNull,
       jsonAsText: envelope,
     };
+    const schemaText = style.plainDecimals ? numericEnvelopeSchemaText : envelopeSchemaText;
     const schemas = new SchemaCache(settings['schemas.cache.size']);
     const unwrap = (json: unknown): Data => {
       if (fixedSchema !== undefined) return { schema: fixedSchema, value: json };
@@ -79,7 +81,7 @@ export const jsonConverter = defineConverter({
         const payload = stringifyJson(value, schema, style);
         if (!envelope) return Buffer.from(payload);
         return Buffer.from(
-          `{"schema":${schema === undefined ? 'null' : envelopeSchemaText(schema)},"payload":${payload}}`,
+          `{"schema":${schema === undefined ? 'null' : schemaText(schema)},"payload":${payload}}`,
         );
       },
     };

@@ -69,24 +69,31 @@ function readFields(json: unknown): FieldSchema[] {
 
 /** Returns the JSON text of a schema, with the attributes in Kafka's order. */
 export const envelopeSchemaText: (schema: DataSchema) => string = remembered((schema) =>
-  JSON.stringify(schemaJson(schema)),
+  JSON.stringify(schemaJson(schema, false)),
 );
 
-function schemaJson(schema: DataSchema): object {
+/** Like envelopeSchemaText(), but decimal defaults are numbers (`decimal.format=NUMERIC`). */
+export const numericEnvelopeSchemaText: (schema: DataSchema) => string = remembered((schema) =>
+  JSON.stringify(schemaJson(schema, true)),
+);
+
+function schemaJson(schema: DataSchema, plainDecimals: boolean): object {
   const { type, fields, items, keys, values, optional = false, name, version, doc, parameters } = schema;
   // Kafka Connect has no type for arbitrary JSON, so it is written as text.
   if (type === 'json') return { type: 'string', optional, name: JSON_TEXT, version: 1 };
   return {
     type,
-    fields: fields?.map((field) => ({ ...schemaJson(field), field: field.field })),
-    items: items && schemaJson(items),
-    keys: keys && schemaJson(keys),
-    values: values && schemaJson(values),
+    fields: fields?.map((field) => ({ ...schemaJson(field, plainDecimals), field: field.field })),
+    items: items && schemaJson(items, plainDecimals),
+    keys: keys && schemaJson(keys, plainDecimals),
+    values: values && schemaJson(values, plainDecimals),
     optional,
     name,
     version,
     doc,
     parameters,
-    default: hasDefault(schema) ? toPayload(schema, defaultOf(schema), { jsonAsText: true }) : undefined,
+    default: hasDefault(schema)
+      ? toPayload(schema, defaultOf(schema), { jsonAsText: true, plainDecimals, javaScale: true })
+      : undefined,
   };
 }

@@ -26,6 +26,10 @@ interface Parts {
   half: number;
   /** Minutes that the text is ahead of UTC. */
   ahead: number;
+  /** From H or k. It takes precedence over `hour` and `half`. */
+  hourOfDay?: number;
+  /** From D, unless d follows it. It takes precedence over `month` and `day`. */
+  dayOfYear?: number | undefined;
   /** Set if the pattern has a week year or a week. */
   weekBased?: boolean;
 }
@@ -95,15 +99,15 @@ const LETTERS: Readonly<Record<string, Letter>> = {
   L: month,
   d: number(
     (time) => time.getUTCDate(),
-    (value, into) => (into.day = value),
+    (value, into) => ([into.day, into.dayOfYear] = [value, undefined]),
   ),
   H: number(
     (time) => time.getUTCHours(),
-    (value, into) => (into.hour = value),
+    (value, into) => (into.hourOfDay = value),
   ),
   k: number(
     (time) => time.getUTCHours() || 24,
-    (value, into) => (into.hour = value % 24),
+    (value, into) => (into.hourOfDay = value % 24),
   ),
   K: number(
     (time) => time.getUTCHours() % 12,
@@ -141,7 +145,7 @@ const LETTERS: Readonly<Record<string, Letter>> = {
     (time) => time.getUTCDay() || 7,
     () => {},
   ),
-  D: number(dayOfYear, (value, into) => ([into.month, into.day] = [0, value])),
+  D: number(dayOfYear, (value, into) => (into.dayOfYear = value)),
   E: {
     write: (time, count) => DAYS[time.getUTCDay()]!.slice(0, count < 4 ? 3 : undefined),
     pattern: () => '([A-Za-z]+)',
@@ -222,8 +226,9 @@ export class JavaDateFormat {
     const { year, month, day, hour, half, minute, second, ms, ahead } = parts;
     const time = new Date(0);
     // Date.UTC takes years below 100 for those of the last century.
-    time.setUTCFullYear(year, month, day);
-    time.setUTCHours(hour + half, minute - ahead, second, ms);
+    if (parts.dayOfYear === undefined) time.setUTCFullYear(year, month, day);
+    else time.setUTCFullYear(year, 0, parts.dayOfYear);
+    time.setUTCHours(parts.hourOfDay ?? hour + half, minute - ahead, second, ms);
     if (Number.isNaN(time.getTime())) throw new DataError(`The time ${describeValue(text)} is out of range.`);
     return time;
   }

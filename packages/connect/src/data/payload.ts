@@ -30,6 +30,11 @@ import { type DataSchema, hasStringKeys, isPlainObject } from './schema.ts';
 export interface PayloadStyle {
   /** Writes decimals as numbers. Default: false. */
   readonly plainDecimals?: boolean;
+  /**
+   * With plainDecimals, writes a negative scale as an exponent (`12E+2`). Kafka takes the scale from the text,
+   * and cannot write a decimal whose scale differs from its schema's. Default: false.
+   */
+  readonly javaScale?: boolean;
   /** Writes dates and times in ISO 8601. Default: false. */
   readonly isoTimes?: boolean;
   /** Writes the schema's default in place of null. Default: false. */
@@ -89,7 +94,11 @@ export function toBase64(bytes: Uint8Array): string {
 
 /** Returns undefined if the value is written as its physical type. */
 function logicalPayload(schema: DataSchema, value: unknown, style: PayloadStyle): unknown {
-  if (style.plainDecimals === true && isDecimal(schema)) return decimalValue(schema, value);
+  if (style.plainDecimals === true && isDecimal(schema)) {
+    const [decimal, scale] = [decimalValue(schema, value), scaleOf(schema)];
+    if (style.javaScale !== true || scale >= 0) return decimal;
+    return new ExactNumber(`${toUnscaled(decimal, scale)}E+${-scale}`);
+  }
   if (isDecimal(schema)) return toBase64(bigIntToBytes(toUnscaled(value, scaleOf(schema))));
   if (style.isoTimes !== true)
     return isTime(schema) ? fromBigInt(temporalCount(schema, conform(schema, value))) : undefined;

@@ -1,13 +1,17 @@
 // Formats a value as text for the string converter, headers and Cast. Scalars follow Kafka Connect's `Values`
-// class: floats as Java prints them, and bytes in base64. Arrays, maps and structs are JSON.
+// class: floats as Java prints them, and bytes in base64. Arrays, maps and structs are JSON,
+// except in headers.
 //
 // Invariants: the text identifies the value. Kafka prints only the time of day for a timestamp before
 // 1970-01-02; this module does not.
 
+import { defaultOf, isFieldHolder } from './conform.ts';
+import { DataError, describeValue } from './data-error.ts';
 import { ExactNumber, exactDouble, isIntegerLiteral, shortestFloat32 } from './exact-number.ts';
+import { checkDepth } from './limits.ts';
 import { isTime, temporalText } from './logical-type.ts';
 import { stringifyJson, toBase64 } from './payload.ts';
-import { type DataSchema, TIME, TIMESTAMP } from './schema.ts';
+import { type DataSchema, getField, TIME, TIMESTAMP } from './schema.ts';
 
 const INSTANT: DataSchema = { type: 'int64', name: TIMESTAMP };
 
@@ -28,6 +32,36 @@ export function valueText(value: unknown, schema?: DataSchema): string {
   if (typeof value === 'string' || typeof value === 'boolean' || typeof value === 'bigint')
     return String(value);
   return stringifyJson(value, schema);
+}
+
+/**
+ * Like valueText(), but writes arrays, maps and structs as Kafka's SimpleHeaderConverter does. That format is
+ * not JSON: dates and numeric keys have no quotes, and control characters are not escaped.
+ *
+ * @throws DataError
+ */
+export function headerText(value: unknown, schema?: DataSchema, depth = 0): string {
+  checkDepth(depth);
+  if (typeof value === 'string' && !value.isWellFormed())
+    throw new DataError(`A header cannot hold the unpaired surrogate in ${describeValue(value)}.`);
+  const nested = (each: unknown, type: DataSchema | undefined): string => {
+    if (each === null || each === undefined) return 'null';
+    const text = headerText(each, type, depth + 1);
+    return typeof each === 'string' || each instanceof Uint8Array
+      ? `"${text.replaceAll(/["\\]/g, '\\$&')}"`
+      : text;
+  };
+  if (Array.isArray(value)) return `[${value.map((item) => nested(item, schema?.items)).join()}]`;
+  if (!(value instanceof Map) && !isFieldHolder(value)) return valueText(value, schema);
+  const entries =
+    schema?.fields?.map(
+      (field) =>
+        `${nested(field.field, undefined)}:${nested(getField(value, field.field) ?? defaultOf(field), field)}`,
+    ) ??
+    (value instanceof Map ? [...value] : Object.entries(value)).map(
+      ([key, each]) => `${nested(key, schema?.keys)}:${nested(each, schema?.values)}`,
+    );
+  return `{${entries.join()}}`;
 }
 
 function timeText(value: unknown, schema: DataSchema): string {

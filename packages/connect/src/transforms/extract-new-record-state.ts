@@ -9,7 +9,7 @@ import type { HeaderValue } from '@moldau/client';
 import { isFieldHolder } from '../data/conform.ts';
 import { mismatch } from '../data/data-error.ts';
 import { type Data, type DataSchema, getField, remembered, setField } from '../data/schema.ts';
-import { valueText } from '../data/value-text.ts';
+import { headerText } from '../data/value-text.ts';
 import { anyText, choice, flag, list, optional, type SettingsOf, text } from '../settings/setting.ts';
 import { extract } from './extract-field.ts';
 import {
@@ -144,7 +144,7 @@ function schemaAt(schema: DataSchema | undefined, path: readonly string[]): Data
 
 function headerOf(event: Data, { name, path }: Metadata): readonly [string, HeaderValue] {
   const value = valueAt(event.value, path);
-  return [name, value === null ? null : valueText(value, schemaAt(event.schema, path))];
+  return [name, value === null ? null : headerText(value, schemaAt(event.schema, path))];
 }
 
 function topicOf({ topic, value }: DataRecord, state: string, field: string | undefined): string {

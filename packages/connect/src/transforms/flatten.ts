@@ -54,7 +54,8 @@ function flatValue(
       budget.reserveText(flatName.length);
       const value = struct === null ? null : orDefault(getField(struct, name), field, true);
       if (field === undefined ? isFieldHolder(value) : field.type === 'struct')
-        visit(value as object | null, field, flatName + delimiter, depth + 1);
+        // Like Kafka, adds no delimiter after an empty name at the top level.
+        visit(value as object | null, field, flatName && flatName + delimiter, depth + 1);
       else if (Object.hasOwn(flat, flatName)) throw duplicateField(flatName);
       else setField(flat, flatName, value);
     }
@@ -77,7 +78,7 @@ function flatFields(root: DataSchema, delimiter: string): readonly FieldSchema[]
           : undefined;
       const nullable = optional || field.optional === true;
       if (field.type === 'map') throw new DataError('Flatten does not support maps.', { path: [name] });
-      if (field.type === 'struct') return visit(field, name + delimiter, nullable, fallback);
+      if (field.type === 'struct') return visit(field, name && name + delimiter, nullable, fallback);
       return {
         ...field,
         field: name,

@@ -2,9 +2,10 @@
 
 import type { HeaderValue } from '@moldau/client';
 import { getField, remembered } from '../data/schema.ts';
-import { valueText } from '../data/value-text.ts';
+import { headerText } from '../data/value-text.ts';
 import { choice, list } from '../settings/setting.ts';
 import {
+  copyFields,
   type DataRecord,
   NULL_TO_DEFAULT,
   orDefault,
@@ -41,11 +42,13 @@ export const headerFrom: TransformDefinition<typeof SETTINGS> = {
       const added = fields.map((name, index): readonly [string, HeaderValue] => {
         const field = requireField(schema, name);
         const value = orDefault(getField(struct, name), field, defaults);
-        return [headers[index]!, value === null ? null : valueText(value, field)];
+        return [headers[index]!, value === null ? null : headerText(value, field)];
       });
       const copied = { ...record, headers: [...record.headers, ...added] };
       if (operation === 'copy') return copied;
-      const remaining = Object.fromEntries(Object.entries(struct).filter(([name]) => !fields.includes(name)));
+      const remaining = Object.fromEntries(
+        Object.entries(copyFields(record[part], defaults)).filter(([name]) => !fields.includes(name)),
+      );
       return { ...copied, [part]: { schema: schema && remainingSchema(schema), value: remaining } };
     };
   },

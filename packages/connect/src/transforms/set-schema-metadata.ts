@@ -1,9 +1,9 @@
-// SetSchemaMetadata: another name or version for the schema. Data without one has none to change.
+// SetSchemaMetadata: changes the name or the version of a schema.
 
 import { DataError } from '../data/data-error.ts';
 import { remembered } from '../data/schema.ts';
 import { optional, text, whole } from '../settings/setting.ts';
-import { definePartTransform, NULL_TO_DEFAULT } from './transform.ts';
+import { copyFields, definePartTransform, NULL_TO_DEFAULT } from './transform.ts';
 
 export const setSchemaMetadata = definePartTransform({
   name: 'SetSchemaMetadata',
@@ -15,15 +15,19 @@ export const setSchemaMetadata = definePartTransform({
   },
   check: ({ 'schema.name': name, 'schema.version': version }) =>
     name === undefined && version === undefined ? ['"schema.name" or "schema.version" is missing.'] : [],
-  open({ 'schema.name': name, 'schema.version': version }) {
+  open({ 'schema.name': name, 'schema.version': version, 'replace.null.with.default': defaults }) {
     const schemaOf = remembered((schema) => ({
       ...schema,
       ...(name === undefined ? {} : { name }),
       ...(version === undefined ? {} : { version }),
     }));
     return (data) => {
-      if (data.schema !== undefined) return { schema: schemaOf(data.schema), value: data.value };
-      if (data.value === null) return data;
+      const { schema, value } = data;
+      if (schema !== undefined) {
+        const struct = schema.type === 'struct' && value !== null;
+        return { schema: schemaOf(schema), value: struct ? copyFields(data, defaults) : value };
+      }
+      if (value === null) return data;
       throw new DataError('SetSchemaMetadata requires a schema, but the record has none.');
     };
   },
