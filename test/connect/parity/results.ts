@@ -1,0 +1,111 @@
+// Runs cases on Kafka's classes and on ours, and returns the results in one comparable form.
+//
+// Invariants: only a DataError counts as a rejected record. Any other error of ours ends the suite.
+
+import assert from 'node:assert/strict';
+import { envelopeSchemaText } from '@moldau/connect/converters/json-envelope.ts';
+import { DataError } from '@moldau/connect/data/data-error.ts';
+import { parseJson } from '@moldau/connect/data/json.ts';
+import type { Data } from '@moldau/connect/data/schema.ts';
+import { openConverter } from '@moldau/connect/testing/open-converter.ts';
+import { planTransforms } from '@moldau/connect/transforms/plan-transforms.ts';
+import type { JavaPrograms } from '../../crash/java-programs.ts';
+import { type Case, JSON_CONVERTER } from './cases.ts';
+import { normalize, notationOf } from './notation.ts';
+
+interface PrintedData {
+  /** The JSON text of the schema in an envelope. */
+  readonly schema: string | null;
+  readonly value: unknown;
+}
+
+/** A line of KafkaParity.java's output. */
+export interface Result {
+  readonly error?: string;
+  /** What a converter wrote, in hexadecimal. */
+  readonly bytes?: string | null;
+  readonly topic?: string;
+  readonly key?: PrintedData;
+  readonly value?: PrintedData;
+  readonly headers?: unknown;
+}
+
+const TOPIC = 'clicks';
+
+function printed({ schema, value }: Data): PrintedData {
+  return {
+    schema: schema === undefined ? null : envelopeSchemaText(schema),
+    value: notationOf(value, schema),
+  };
+}
+
+/** Returns a case as a line of KafkaParity.java's input. */
+export function caseText({ data, ...rest }: Case): string {
+  if (data === undefined) return JSON.stringify(rest);
+  const { schema, value } = printed(data);
+  return JSON.stringify({ ...rest, value, schema: parseJson(schema ?? 'null') });
+}
+
+export async function kafkaResults(programs: JavaPrograms, cases: readonly Case[]): Promise<Result[]> {
+  const output = await programs.run('KafkaParity', [], cases.map(caseText).join('\n'), 600_000);
+  const lines = output.trim().split('\n');
+  assert.equal(lines.length, cases.length);
+  return lines.map((line) => JSON.parse(line) as Result);
+}
+
+export function ourResult(test: Case): Result {
+  try {
+    return test.timestamp === undefined ? convert(test) : transform(test);
+  } catch (error) {
+    if (error instanceof DataError) return { error: error.message };
+    throw new Error(`Unexpected error for ${caseText(test)}`, { cause: error });
+  }
+}
+
+function convert({ className, config, data, bytes }: Case): Result {
+  const converter = openConverter(className, config);
+  if (data === undefined)
+    return { value: printed(converter.read(Buffer.from(bytes!, 'hex'), TOPIC) as Data) };
+  const written = converter.write(data, TOPIC) as Uint8Array | null;
+  return { bytes: written === null ? null : Buffer.from(written).toString('hex') };
+}
+
+function transform({ className, config, data, timestamp }: Case): Result {
+  const problems: string[] = [];
+  const entries = Object.entries({ ...config, type: className });
+  const apply = planTransforms(
+    { transforms: ['a'], predicates: [] },
+    Object.fromEntries(entries.map(([name, value]) => [`transforms.a.${name}`, value])),
+    { of: 'test', providers: new Map() },
+    problems,
+  );
+  assert.deepEqual(problems, []);
+  const key = { schema: undefined, value: null };
+  const record = apply!({
+    topic: TOPIC,
+    partition: 3,
+    offset: 7,
+    timestamp,
+    key,
+    value: data!,
+    headers: [],
+  })!;
+  return {
+    topic: record.topic,
+    key: printed(record.key),
+    value: printed(record.value),
+    headers: record.headers,
+  };
+}
+
+/** JSON is compared as parsed values, so the order of keys and the spelling of a float do not count. */
+export function comparable({ className }: Case, { bytes, key, value, ...rest }: Result): unknown {
+  const json = (text: string | null): unknown => notationOf(parseJson(text ?? 'null'));
+  const data = (each: PrintedData | undefined): unknown =>
+    each && { schema: json(each.schema), value: normalize(each.value) };
+  if (typeof bytes !== 'string') return { ...rest, bytes, key: data(key), value: data(value) };
+  const buffer = Buffer.from(bytes, 'hex');
+  return className === JSON_CONVERTER
+    ? { json: json(buffer.toString()) }
+    : { bytes: buffer.toString('latin1') };
+}
