@@ -110,6 +110,11 @@ export const SEARCH_CASES: Readonly<Record<string, (index: TestIndex) => Promise
     assert.deepEqual([rejected.length, await index.documents()], [6, { k4: { n: 0.5 } }]);
   },
 
+  async 'the first record decides whether a field is an object or a scalar'(index) {
+    const rejected = await index.write({}, json('{"s":"x","o":{"a":"x"}}', '{"s":{"n":1}}', '{"o":1}'));
+    assert.deepEqual([rejected.length, await index.documents()], [2, { k0: { s: 'x', o: { a: 'x' } } }]);
+  },
+
   async 'records of two topics that are routed to one index do not collide'(index) {
     for (const originalTopic of ['eu', 'us'])
       await index.write(

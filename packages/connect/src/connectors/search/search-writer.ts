@@ -56,6 +56,9 @@ interface Encoded {
 
 type Reject = (kind: Rejection, record: SinkRecord, error: unknown) => void;
 
+/** The default of `index.mapping.depth.limit`. */
+const MAX_COMPARED_DEPTH = 20;
+
 export class SearchWriter implements RecordTarget {
   readonly #options: SearchWriterOptions;
 
@@ -183,16 +186,29 @@ export class SearchWriter implements RecordTarget {
 /** Returns the documents that are the first to need a certain type for a field. */
 function firstWithEachField(encoded: readonly Encoded[]): readonly EncodedDocument[] {
   const seen = new Map<string, string | undefined>();
+  const objects = new Set<string>();
+  // A field is either an object or a scalar. Mapping the later use would reject the earlier documents.
+  const isFree = (path: string): boolean =>
+    !objects.has(path) && !parentPaths(path).some((parent) => seen.has(parent));
   return encoded.flatMap(({ document }) => {
     if (document === undefined) return [];
-    const first = [...document.newFields].filter(
-      ([path, { type }]) => !seen.has(path) || (seen.get(path) === 'long' && type === 'double'),
+    const first = [...document.newFields].filter(([path, { type }]) =>
+      seen.has(path) ? seen.get(path) === 'long' && type === 'double' : isFree(path),
     );
-    for (const [path, { type }] of first) seen.set(path, type);
+    for (const [path, { type }] of first) {
+      seen.set(path, type);
+      for (const parent of parentPaths(path)) objects.add(parent);
+    }
     return first.some(([, { type }]) => type !== undefined)
       ? [{ ...document, newFields: new Map(first) }]
       : [];
   });
+}
+
+/** Returns `a` and `a.b` for `a.b.c`. The limit bounds the work for a field name with many dots. */
+function parentPaths(path: string): readonly string[] {
+  const names = path.split('.', MAX_COMPARED_DEPTH);
+  return names.slice(1).map((_, at) => names.slice(0, at + 1).join('.'));
 }
 
 /**
