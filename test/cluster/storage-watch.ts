@@ -91,8 +91,10 @@ export class StorageWatch {
 
   async #bucket(): Promise<readonly BucketObject[]> {
     // First the bucket: an object has its row before it is written, and until after it is gone.
-    // What says whose the bucket is stays.
-    const objects = (await this.#services.objects()).filter(({ key }) => !/^(cluster|owner)\//.test(key));
+    // The ownership records and the config encryption key are permanent, and have no row.
+    const objects = (await this.#services.objects()).filter(
+      ({ key }) => !/^(cluster|owner|keys)\//.test(key),
+    );
     const rows = await this.#services.query(OBJECTS);
     const known = new Map(rows.map(([id = '', needed]) => [id, needed === 't']));
     return objects.map(({ key }) => ({ key, isNeeded: known.get(key.slice(key.lastIndexOf('/') + 1)) }));

@@ -63,6 +63,9 @@ export function lostNodesTests(scene: Scene): void {
           );
         });
         await assert.rejects(admin.cluster.unregisterBroker(1), { code: 'BROKER_ID_NOT_REGISTERED' });
+        await assert.rejects(admin.cluster.unregisterController(99), {
+          code: 'CONTROLLER_ID_NOT_REGISTERED',
+        });
       },
     );
   });
