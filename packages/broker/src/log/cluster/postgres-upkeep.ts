@@ -127,12 +127,13 @@ const DOOM: Statement = {
     select count(*) as count from doomed`,
 };
 
-/** $1 and $2: how old, in milliseconds. */
+/** $1 and $2: minimum ages, in ms. $3: the caller's time, in ms since the Unix epoch. */
 const DOOMED: Statement = {
   name: 'log_doomed',
   text: `
     select id from objects
-    where state = 'doomed' and since < now() - $1::float8 * interval '1 millisecond'
+    where state = 'doomed'
+        and since < least(now(), to_timestamp($3::float8 / 1000)) - $1::float8 * interval '1 millisecond'
       or state = 'removed' and since < now() - $2::float8 * interval '1 millisecond'
     limit ${MAX_OBJECTS}`,
 };
@@ -263,8 +264,8 @@ export class PostgresUpkeep implements Upkeep {
     return answer?.count ?? 0;
   }
 
-  async doomed({ graceMs, againMs }: DoomLimits): Promise<readonly string[]> {
-    const rows = await this.#database.query<{ id: string }>(DOOMED, [graceMs, againMs]);
+  async doomed({ graceMs, againMs }: DoomLimits, nowMs: number): Promise<readonly string[]> {
+    const rows = await this.#database.query<{ id: string }>(DOOMED, [graceMs, againMs, nowMs]);
     return rows.map(({ id }) => id);
   }
 

@@ -93,10 +93,10 @@ export class SimulatedUpkeep implements Upkeep {
     return count;
   }
 
-  async doomed({ graceMs, againMs }: DoomLimits): Promise<readonly string[]> {
+  async doomed({ graceMs, againMs }: DoomLimits, nowMs: number): Promise<readonly string[]> {
     const { objects, now } = this.#world;
     return [...objects].flatMap(([id, { state, sinceMs }]) => {
-      const ageMs = now() - sinceMs;
+      const ageMs = (state === 'doomed' ? Math.min(now(), nowMs) : now()) - sinceMs;
       return (state === 'doomed' && ageMs > graceMs) || (state === 'removed' && ageMs > againMs) ? [id] : [];
     });
   }

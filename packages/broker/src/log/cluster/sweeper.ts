@@ -6,7 +6,7 @@
 //   - An object is deleted only after it has been marked for the whole grace period, by PostgreSQL's clock.
 //     Every backup that is younger than the grace period therefore references only objects that exist.
 //   - Each batch of deletions is authorized after it was selected.
-import type { Clock, ObjectStore, Random, Timer } from '@moldau/runtime';
+import { expiryNow, type Clock, type ObjectStore, type Random, type Timer } from '@moldau/runtime';
 
 import type { LogLogger } from '../log-logger.ts';
 import { objectKey } from './object-ids.ts';
@@ -71,12 +71,12 @@ export class Sweeper {
 
   async #deleteObjects(deletion: DeletionPolicy): Promise<void> {
     const { clock, upkeep, objects, settings } = this.#options;
-    // A forward jump of PostgreSQL's clock must not shorten the grace period.
-    const lagMs = clock.expiryLagMs?.() ?? 0;
     // Reads that are in flight need their own, shorter grace period even if backups need none.
-    const limits = { ...settings, graceMs: Math.max(settings.graceMs, deletion.graceMs()) + lagMs };
+    const limits = { ...settings, graceMs: Math.max(settings.graceMs, deletion.graceMs()) };
     while (!this.#stopped) {
-      const candidates = await upkeep.doomed(limits);
+      // A forward jump of PostgreSQL's clock must not shorten the grace period. Adding the lag to the period
+      // is not enough, because the query can see a jump before this process does.
+      const candidates = await upkeep.doomed(limits, expiryNow(clock));
       const authorized = candidates.length === 0 ? [] : await deletion.authorize(candidates);
       if (authorized.length === 0) return;
       await objects.remove(authorized.map(objectKey));

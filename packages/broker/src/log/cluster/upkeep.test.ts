@@ -7,6 +7,7 @@ import { LIMITS, fillRows, group, onBothKinds, opened, random, type TablesWorld 
 import type { ReplacingRow, Upkeep } from './upkeep.ts';
 
 const AT_ONCE = { intentMs: 0, graceMs: 0, againMs: 0 };
+const FAR_FUTURE_MS = Date.UTC(3000);
 
 await onBothKinds('upkeep', (begin) => {
   let world: TablesWorld;
@@ -155,21 +156,24 @@ await onBothKinds('upkeep', (begin) => {
     await world.sequencer.commit(group({ to, from: 4, texts: ['cc'], object: kept }));
     assert.equal(await upkeep.doom({ ...AT_ONCE, intentMs: 100_000 }), 0);
     assert.equal(await upkeep.doom(AT_ONCE), 1);
-    assert.deepEqual(await upkeep.doomed(AT_ONCE), [forgotten]);
+    assert.deepEqual(await upkeep.doomed(AT_ONCE, FAR_FUTURE_MS), [forgotten]);
+    assert.deepEqual(await upkeep.doomed(AT_ONCE, 0), [], "the caller's clock is behind");
+    const longGrace = { ...AT_ONCE, graceMs: 100_000 };
+    assert.deepEqual(await upkeep.doomed(longGrace, FAR_FUTURE_MS), [], "the database's clock is behind");
     const late = await world.sequencer.commit(group({ to, from: 6, texts: ['dd'], object: forgotten }));
     assert.deepEqual(late.lostObjects, [forgotten]);
     await world.sequencer.moveStart({ number: to.number, leaderEpoch: 0 }, 4);
     assert.equal(await upkeep.doom(AT_ONCE), 1);
-    assert.deepEqual(new Set(await upkeep.doomed(AT_ONCE)), new Set([forgotten, used]));
+    assert.deepEqual(new Set(await upkeep.doomed(AT_ONCE, FAR_FUTURE_MS)), new Set([forgotten, used]));
     await upkeep.removed([forgotten, used], AT_ONCE);
     assert.deepEqual(
-      new Set(await upkeep.doomed(AT_ONCE)),
+      new Set(await upkeep.doomed(AT_ONCE, FAR_FUTURE_MS)),
       new Set([forgotten, used]),
       'once more, since an upload may be late',
     );
-    assert.deepEqual(await upkeep.doomed({ ...AT_ONCE, againMs: 100_000 }), []);
+    assert.deepEqual(await upkeep.doomed({ ...AT_ONCE, againMs: 100_000 }, FAR_FUTURE_MS), []);
     await upkeep.removed([forgotten, used], AT_ONCE);
-    assert.deepEqual(await upkeep.doomed(AT_ONCE), []);
+    assert.deepEqual(await upkeep.doomed(AT_ONCE, FAR_FUTURE_MS), []);
   });
 
   it('takes away what deleted topics have left', async () => {

@@ -34,8 +34,13 @@ export interface Upkeep {
   replace(replacement: Replacement): Promise<ReplaceOutcome>;
   /** Takes away what can never count, or does not any more. Resolves to how many objects. */
   doom(limits: DoomLimits): Promise<number>;
-  /** Objects to remove from the store. */
-  doomed(limits: DoomLimits): Promise<readonly string[]>;
+  /**
+   * Objects to remove from the store.
+   *
+   * @param nowMs the grace period must have ended by this time (ms since the Unix epoch), and also by the
+   *   database's clock
+   */
+  doomed(limits: DoomLimits, nowMs: number): Promise<readonly string[]>;
   /** They were removed: notes it, or forgets those that were removed long after the first time. */
   removed(objects: readonly string[], limits: DoomLimits): Promise<void>;
   /** Takes away the next rows of deleted topics. False when there is none left. */

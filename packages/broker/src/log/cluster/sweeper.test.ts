@@ -1,0 +1,61 @@
+import assert from 'node:assert/strict';
+import { it } from 'node:test';
+import type { Clock } from '@moldau/runtime';
+import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
+import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
+import { CONFIG_KEY_OBJECT } from '../../metadata/postgres/config-cipher.ts';
+import { silentLogger } from '../../telemetry/logger.ts';
+import { JumpGuard } from '../../time/jump-guard.ts';
+import { newObjectId, objectKey } from './object-ids.ts';
+import { DEFAULT_SHARED_LOG_SETTINGS } from './settings.ts';
+import { SimulatedSequencer } from './simulated-sequencer.ts';
+import { SimulatedUpkeep } from './simulated-upkeep.ts';
+import { Sweeper } from './sweeper.ts';
+
+const HOUR_MS = 3_600_000;
+const GRACE_MS = 24 * HOUR_MS;
+const OTHER_KEYS = ['cluster/a', CONFIG_KEY_OBJECT, 'owner/a/1', 'probe/1-a/health'];
+
+it('keeps objects for the grace period when the database clock jumps, and deletes only record objects', async () => {
+  const random = new SeededRandom(1);
+  // The broker learns of a jump at its next poll, after PostgreSQL's queries have begun to see it.
+  const time = { elapsedMs: 0, jumpMs: 0, knownJumpMs: 0 };
+  const clock: Clock = {
+    now: () => time.elapsedMs + time.knownJumpMs,
+    monotonic: () => time.elapsedMs,
+    setTimer: () => ({ cancel: () => {} }),
+    defer: queueMicrotask,
+  };
+  const database = new SimulatedSequencer({}, () => time.elapsedMs + time.jumpMs);
+  const objects = new SimulatedObjectStore();
+  const id = newObjectId(random);
+  database.objects.set(id, { state: 'doomed', sinceMs: 0 });
+  for (const key of [objectKey(id), ...OTHER_KEYS]) await objects.put(key, [Buffer.from(key)]);
+  const sweeper = new Sweeper({
+    clock: new JumpGuard(clock, { thresholdMs: HOUR_MS, delayMs: 2 * GRACE_MS }, silentLogger()),
+    random,
+    settler: { leftOver: async () => {} },
+    upkeep: new SimulatedUpkeep(database),
+    objects,
+    deletion: { graceMs: () => GRACE_MS, authorize: async (ids) => ids },
+    logger: undefined,
+    settings: DEFAULT_SHARED_LOG_SETTINGS,
+  });
+  const isKeptAfterRun = async (): Promise<boolean> => {
+    await sweeper.run();
+    return (await objects.list('log/')).length > 0;
+  };
+
+  time.jumpMs = 30 * GRACE_MS;
+  assert(await isKeptAfterRun(), 'the broker has not seen the jump yet');
+  time.knownJumpMs = time.jumpMs;
+  assert(await isKeptAfterRun(), 'the broker has seen the jump');
+  time.elapsedMs = GRACE_MS;
+  assert(await isKeptAfterRun(), 'the grace period is about to end');
+  time.elapsedMs += 1;
+  assert(!(await isKeptAfterRun()), 'the grace period has ended');
+  assert.deepEqual(
+    (await objects.list('')).map(({ key }) => key),
+    OTHER_KEYS,
+  );
+});
