@@ -11,7 +11,7 @@ import { readOnlyStore } from './log/cluster/ownership/read-only-store.ts';
 import { openSharedLogStore } from './log/cluster/shared-log-store.ts';
 import { hasStore } from './log/cluster/store-identity.ts';
 import { serveHealthRequests } from './metadata/postgres/health-requests.ts';
-import { openConfigCipher } from './metadata/postgres/config-cipher.ts';
+import { decryptionProblems, openConfigCipher } from './metadata/postgres/config-cipher.ts';
 import { openCluster } from './metadata/postgres/open-cluster.ts';
 import { startServerMonitor, warnOfConnectionLimit } from './metadata/postgres/server-monitor.ts';
 import type { OpenStorage, Storage, StorageOptions } from './storage.ts';
@@ -124,7 +124,10 @@ async function open(place: ClusterPlace, options: StorageOptions): Promise<Stora
       database,
       clock,
       session: () => cluster.members.id,
-      check: async () => ((await logs.checkHealth?.()) ?? []).map(({ message }) => message),
+      check: async () => [
+        ...((await logs.checkHealth?.()) ?? []).map(({ message }) => message),
+        ...decryptionProblems(cluster.metadata.image),
+      ],
     });
     undo.push(async () => stopHealthRequests());
     return {

@@ -6,11 +6,16 @@ import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object
 import { migrate } from '../database/migrate.ts';
 import { openPostgres } from '../database/postgres-database.ts';
 import { newObjectId, objectKey } from '../log/cluster/object-ids.ts';
+import { Outage } from '../log/cluster/outage.ts';
 import { Generations } from '../log/cluster/ownership/generations.ts';
 import { PostgresOwnership } from '../log/cluster/ownership/postgres-ownership.ts';
+import { readOnlyStore } from '../log/cluster/ownership/read-only-store.ts';
+import { DEFAULT_SHARED_LOG_SETTINGS } from '../log/cluster/settings.ts';
 import { batchWithId } from '../log/cluster/simulation.ts';
+import { StorageHealth } from '../log/cluster/storage-health.ts';
 import { checkStoreIdentity } from '../log/cluster/store-identity.ts';
 import { TOPIC_ID } from '../log/log-fixture.ts';
+import { CONFIG_KEY_OBJECT, openConfigCipher } from '../metadata/postgres/config-cipher.ts';
 import { openPostgresMetadataStore } from '../metadata/postgres/postgres-metadata-store.ts';
 import { silentLogger } from '../telemetry/logger.ts';
 import { testDatabase } from '../testing/test-database.ts';
@@ -79,6 +84,56 @@ describe('recovery commands', { skip: server.missing }, () => {
     await bucket.put(key, [bytes], { onlyNew: true });
   }
 
+  const verifyReadOnly = () =>
+    verifyCluster({ ...context, objects: readOnlyStore(bucket) }, { checksums: false });
+
+  it('verify does not count the encryption key or probe objects as unreferenced', async () => {
+    assert.deepEqual((await verifyReadOnly()).problems, [], 'no config needs the key yet');
+    await openConfigCipher(context);
+    await bucket.put('probe/1-a/health', [Buffer.from('left by a crash')]);
+    const { unreferencedObjects, problems } = await verifyReadOnly();
+    assert.deepEqual([unreferencedObjects, problems], [0, []]);
+  });
+
+  it('verify reports a missing, replaced or truncated encryption key', async () => {
+    const configs = { 'plugin.secret': (await openConfigCipher(context)).encrypt('plugin.secret', 'x') };
+    await context.metadata.propose(() => ({
+      changes: [{ kind: 'configs-changed', resource: 'broker', name: '', configs }],
+      answer: undefined,
+    }));
+    const problemsWith = async (key: Uint8Array | undefined): Promise<string> => {
+      await bucket.remove([CONFIG_KEY_OBJECT]);
+      if (key !== undefined) await bucket.put(CONFIG_KEY_OBJECT, [key], { onlyNew: true });
+      return (await verifyReadOnly()).problems.join();
+    };
+    const key = await bucket.get(CONFIG_KEY_OBJECT);
+    assert.match(await problemsWith(undefined), /default\/plugin\.secret.*keys\/broker-configs/);
+    assert.match(await problemsWith(context.random.bytes(32)), /default\/plugin\.secret/);
+    assert.match(await problemsWith(key.subarray(1)), /has 31 bytes/);
+    assert.equal(await problemsWith(key), '');
+  });
+
+  it('verify reports a prefix that lacks the marker of the cluster', async () => {
+    const { problems } = await verifyCluster({ ...context, storeId: 'other' }, { checksums: false });
+    assert.match(problems.join(), /no object cluster\/other.*Check --bucket/);
+  });
+
+  it('the health check of a read-only broker finds missing objects without writing', async () => {
+    const deps = { ...context, logger: undefined, settings: DEFAULT_SHARED_LOG_SETTINGS };
+    const outages = { database: new Outage('postgres', deps), store: new Outage('object_store', deps) };
+    const health = new StorageHealth({ ...context, objects: readOnlyStore(bucket), readOnly: true, outages });
+    assert.deepEqual(await health.check(), []);
+    const key = objectKey(objectOf(2));
+    const bytes = await bucket.get(key);
+    await bucket.remove([key]);
+    const problems = await health.check();
+    await bucket.put(key, [bytes]);
+    assert.deepEqual(
+      problems.map(({ location }) => location),
+      [`${key} in ${bucket.name}`],
+    );
+  });
+
   it('verify reports missing, truncated and corrupt objects and missing rows by offset', async () => {
     assert.deepEqual(await unreadable(true), []);
     await sql('update partitions set start_offset = 5');
@@ -113,6 +168,8 @@ describe('recovery commands', { skip: server.missing }, () => {
     };
     await new Generations(bucket, context.storeId).create(head);
     const orphan = newObjectId(context.random);
+    // The marks that are checked below must not include probe objects or the encryption key.
+    await bucket.put(`probe/1-${newObjectId(context.random)}/health`, [Buffer.from('left by a crash')]);
     await bucket.put(objectKey(orphan), [Buffer.from('written after the backup')]);
     await sql(
       `update objects set state = 'doomed', since = now() - interval '1 year' where id = $1`,

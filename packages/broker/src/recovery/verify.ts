@@ -9,9 +9,12 @@ import type { Queries, Statement } from '../database/database.ts';
 import { decodeEntries } from '../log/cluster/journal.ts';
 import { objectKey } from '../log/cluster/object-ids.ts';
 import type { RowPlace, Span } from '../log/cluster/sequencer.ts';
+import { hasMarker } from '../log/cluster/store-identity.ts';
 import { checkedRow } from '../log/cluster/stored-batches.ts';
 import { LogError } from '../log/partition-log.ts';
 import { sideBySide } from '../log/side-by-side.ts';
+import { MetadataError } from '../metadata/metadata-store.ts';
+import { decryptionProblems, mapImage, openConfigCipher } from '../metadata/postgres/config-cipher.ts';
 import type { RecoveryContext } from './open-recovery.ts';
 
 const PAGE_ROWS = 1000;
@@ -49,6 +52,8 @@ export interface VerifyReport {
   readonly unreferencedBytes: number;
   /** By topic, partition and offset. Empty if the cluster is intact. */
   readonly unreadable: readonly UnreadableRange[];
+  /** Findings about the objects that hold no records: the cluster's marker and the config encryption key. */
+  readonly problems: readonly string[];
 }
 
 export interface VerifyOptions {
@@ -143,10 +148,8 @@ export async function* listLogObjects(
 }
 
 /** @throws DatabaseError, ObjectStoreError (rejects) */
-export async function verifyCluster(
-  { database, objects, metadata }: Pick<RecoveryContext, 'database' | 'objects' | 'metadata'>,
-  options: VerifyOptions,
-): Promise<VerifyReport> {
+export async function verifyCluster(context: RecoveryContext, options: VerifyOptions): Promise<VerifyReport> {
+  const { database, objects, metadata } = context;
   const sizes = new Map<string, number>();
   for await (const page of listLogObjects(objects)) for (const { id, bytes } of page) sizes.set(id, bytes);
   const checker = new ReferenceChecker(database, objects, sizes, options);
@@ -178,7 +181,26 @@ export async function verifyCluster(
     referencedObjects: referenced.size,
     ...totals,
     unreadable: toRanges(findings, partitions, metadata.image.topicNamesById),
+    problems: await checkMarkerAndKey(context),
   };
+}
+
+async function checkMarkerAndKey(context: RecoveryContext): Promise<string[]> {
+  const { objects, metadata, storeId } = context;
+  const problems: string[] = [];
+  if (!(await hasMarker(objects, storeId)))
+    problems.push(
+      `${objects.name} has no object cluster/${storeId}, so brokers cannot start. Check --bucket. If it is ` +
+        'correct, create an object of that name, with any content.',
+    );
+  try {
+    const { decrypt } = await openConfigCipher({ ...context, readOnly: true });
+    problems.push(...decryptionProblems(mapImage(metadata.image, decrypt)));
+  } catch (error) {
+    if (!(error instanceof MetadataError)) throw error;
+    problems.push(error.message);
+  }
+  return problems;
 }
 
 /** The journal comes first: commits only ever move from there into rows. */

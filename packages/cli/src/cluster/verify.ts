@@ -34,6 +34,7 @@ export function addClusterVerify(parent: Command): void {
             'Check --bucket. A backup that is older than moldau.cluster.deletion.grace.ms references ' +
               'objects that have been deleted. "moldau cluster repair" skips offsets that cannot be recovered.',
           );
+        return report.problems.length > 0 ? EXIT.failed : EXIT.ok;
       }),
     );
 }
@@ -64,6 +65,7 @@ function toView(report: VerifyReport): View {
           objects.length > 1 ? `${objects[0]} and ${objects.length - 1} more` : (objects[0] ?? ''),
         ]),
       },
+      ...report.problems.map((problem) => `✗ ${problem}`),
     ],
   };
 }

@@ -116,7 +116,7 @@ export class ClusterLogStore implements SharedLogStore {
   #closing: Promise<void> | undefined;
 
   constructor(options: SharedLogOptions, tables: SharedLogTables) {
-    const { clock, random, objects, logger } = options;
+    const { clock, random, objects, logger, deletion, readOnly = false } = options;
     const { upkeep } = tables;
     const settings = { ...DEFAULT_SHARED_LOG_SETTINGS, ...options.settings };
     const upload = async (body: readonly PartitionBatches[]): Promise<string> => {
@@ -134,9 +134,10 @@ export class ClusterLogStore implements SharedLogStore {
     const database = new Outage('postgres', { clock, logger, settings });
     const store = new Outage('object_store', { clock, logger, settings });
     const ids = new ObjectIds({ sequencer, clock, random, settings, mayBind: tables.mayBind });
+    const outages = { database, store };
     this.#health =
       tables.database &&
-      new StorageHealth({ database: tables.database, objects, clock, random, outages: { database, store } });
+      new StorageHealth({ database: tables.database, objects, clock, random, readOnly, outages });
     const finished = (): void => this.#commit.schedule();
     this.#uploads = new Uploads({ objects, ids, database, store, finished });
     const onFatal = (reason: LogError): void => {
@@ -170,7 +171,6 @@ export class ClusterLogStore implements SharedLogStore {
     const members = (): Iterable<SharedPartitionLog> => this.#open.values();
     this.#merger = new Merger({ clock, settler, upkeep, objects, ids, logger, settings, members });
     this.#compactor = new Compactor({ clock, logger, cleaner, logs: members });
-    const { deletion, readOnly = false } = options;
     this.#sweeper = new Sweeper({ clock, random, settler, upkeep, objects, deletion, logger, settings });
     this.readOnly = readOnly;
     if (readOnly) void this.#stopMaintenance();
@@ -253,8 +253,7 @@ export class ClusterLogStore implements SharedLogStore {
   }
 
   async checkHealth(): Promise<readonly StorageProblem[]> {
-    // The check writes to the bucket.
-    return this.readOnly ? [] : (this.#health?.check() ?? []);
+    return this.#health?.check() ?? [];
   }
 
   close(): Promise<void> {

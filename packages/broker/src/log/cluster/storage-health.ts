@@ -2,7 +2,7 @@
 // `moldau cluster status`.
 //
 //   PostgreSQL       a commit that waits for the synchronous standby, like every acknowledgement
-//   object storage   PUT, GET and DELETE of a small object under `probe/`
+//   object storage   PUT, GET and DELETE of a small object under `probe/`, except in read-only mode
 //   stored data      one page of the bucket listing, compared with the objects that PostgreSQL references
 //
 // One page is the whole bucket for up to 1,000 objects, and a random sample beyond that.
@@ -41,6 +41,7 @@ export interface StorageHealthDeps {
   readonly objects: ObjectStore;
   readonly clock: Clock;
   readonly random: Random;
+  readonly readOnly: boolean;
   readonly outages: { readonly database: Outage; readonly store: Outage };
 }
 
@@ -60,11 +61,11 @@ export class StorageHealth {
   }
 
   async #check(): Promise<readonly StorageProblem[]> {
-    const { database, objects, outages } = this.#deps;
+    const { database, objects, outages, readOnly } = this.#deps;
     const postgres = `postgres://${database.name}`;
     const [commit, roundTrip, missing] = await Promise.allSettled([
       this.#track(outages.database, database.query(CONFIRM)),
-      this.#track(outages.store, this.#writeAndRead()),
+      readOnly ? undefined : this.#track(outages.store, this.#writeAndRead()),
       this.#withinLimit(this.#findMissing()),
     ]);
     const problems: StorageProblem[] = [];

@@ -55,6 +55,11 @@ export async function checkStoreIdentity(database: Queries, objects: ObjectStore
   );
 }
 
+/** Whether the prefix has the marker of this cluster. @throws ObjectStoreError (rejects) */
+export function hasMarker(objects: ObjectStore, storeId: string): Promise<boolean> {
+  return exists(objects, MARKERS + storeId);
+}
+
 /** Store ids of other clusters in the prefix. Earlier versions allowed that. @throws ObjectStoreError (rejects) */
 export async function otherClusters(objects: ObjectStore, storeId: string): Promise<string[]> {
   const markers = await objects.list(MARKERS);

@@ -111,6 +111,16 @@ export function undecryptedConfigs({ brokerConfigs }: MetadataImage): string[] {
   );
 }
 
+/** Describes the configs that `image` holds in encrypted form. Empty if there are none. */
+export function decryptionProblems(image: MetadataImage): string[] {
+  const configs = undecryptedConfigs(image);
+  if (configs.length === 0) return [];
+  return [
+    `Cannot decrypt the dynamic configs ${configs.join(', ')}: the object ${CONFIG_KEY_OBJECT} is missing or ` +
+      'was replaced. Restore it and restart the brokers, or set the configs again.',
+  ];
+}
+
 /** Returns `change` itself unless it alters broker configs. */
 export function mapChange(change: MetadataChange, map: ValueMapper): MetadataChange {
   if (change.kind !== 'configs-changed' || change.resource !== 'broker') return change;
