@@ -188,6 +188,13 @@ const DATA_LOSS: readonly IntendedDifference[] = [
 /** Both results denote the same value. */
 const SPELLING: readonly IntendedDifference[] = [
   {
+    reason: "Same value: in a header, Kafka writes the entries of a map's default in hash order.",
+    applies({ path, kafka, ours }, test) {
+      const sorted = (text: unknown): string => String(text).split(/[,{}]/).sort().join();
+      return path === '/headers/0/1' && has(test, /"default":\[*\{/) && sorted(kafka) === sorted(ours);
+    },
+  },
+  {
     reason:
       'Same value: Java writes some decimals with an exponent (1E-18), and a masked one without its scale.',
     applies: (difference, test) =>
