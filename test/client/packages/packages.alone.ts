@@ -46,7 +46,7 @@ before(async () => {
 
 after(() => rmSync(folder, { recursive: true, force: true }));
 
-/** What the code imports and requires, as esbuild reads it: texts that only speak of a package are none. */
+/** Returns the packages that the code imports or requires. A subpath import counts as its package. */
 async function packagesNamedBy(files: readonly string[], folder: string): Promise<string[]> {
   const { metafile } = await build({
     absWorkingDir: folder,
@@ -60,7 +60,9 @@ async function packagesNamedBy(files: readonly string[], folder: string): Promis
     metafile: true,
     logLevel: 'error',
   });
-  return Object.values(metafile.outputs).flatMap(({ imports }) => imports.map(({ path }) => path));
+  return Object.values(metafile.outputs).flatMap(({ imports }) =>
+    imports.map(({ path }) => /^(?:@[^/]+\/)?[^/]+/.exec(path)![0]),
+  );
 }
 
 // Each is a process of its own, and all that they share was installed before.
