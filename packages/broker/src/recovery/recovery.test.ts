@@ -30,6 +30,8 @@ after(() => server.drop());
 const ROWS = 8;
 const objectOf = (row: number): string => `00000000-0000-4000-8000-00000000000${row}`;
 
+const HOUR_MS = 3_600_000;
+
 describe('recovery commands', { skip: server.missing }, () => {
   const bucket = new SimulatedObjectStore();
   let context: RecoveryContext;
@@ -197,6 +199,25 @@ describe('recovery commands', { skip: server.missing }, () => {
     assert.deepEqual(marked.map(({ id }) => id).toSorted(), [objectOf(5), orphan].toSorted());
   });
 
+  it('confirm restarts the grace period only of objects marked since the given time', async () => {
+    const tables = new PostgresOwnership(context.database);
+    const markedAgo = (id: string, age: string) =>
+      sql(`update objects set state = 'doomed', since = now() - interval '${age}' where id = '${id}'`);
+    const advance = async (ageMs?: number): Promise<string[]> => {
+      const seen = await tables.read();
+      const { token, preparedAtMs } = (await tables.prepare(seen, `token-${seen.generation}`, []))!;
+      await tables.confirmGeneration(seen.generation + 1, token, ageMs && preparedAtMs - ageMs);
+      const rows = await sql<{ id: string }>(
+        `select id from objects where since > now() - interval '1 hour'`,
+      );
+      return rows.map(({ id }) => id).filter((id) => id === objectOf(5));
+    };
+    await markedAgo(objectOf(5), '2 hours');
+    assert.deepEqual(await advance(), []);
+    assert.deepEqual(await advance(HOUR_MS), []);
+    assert.deepEqual(await advance(3 * HOUR_MS), [objectOf(5)]);
+  });
+
   it('prepare keeps an earlier token, and acts only on the state that the caller has seen', async () => {
     const tables = new PostgresOwnership(context.database);
     const seen = await tables.read();
@@ -205,7 +226,10 @@ describe('recovery commands', { skip: server.missing }, () => {
     await tables.block(otherServer, 'lost', []);
     await tables.block({ ...seen, takeover: -1 }, 'lost', []);
     const prepared = await tables.prepare(seen, 'b', [objectOf(5), objectOf(6)]);
-    assert.deepEqual({ ...prepared }, { token: 'b', idle: true, deletable: [objectOf(5)] });
+    assert.deepEqual(
+      { ...prepared, preparedAtMs: 0 },
+      { token: 'b', idle: true, deletable: [objectOf(5)], preparedAtMs: 0 },
+    );
     assert.equal((await tables.prepare(seen, 'c', []))?.token, 'b');
     await tables.confirmGeneration(seen.generation + 1, 'c');
     assert.equal((await tables.read()).generation, seen.generation);

@@ -79,8 +79,12 @@ export class Sweeper {
       const candidates = await upkeep.doomed(limits, expiryNow(clock));
       const authorized = candidates.length === 0 ? [] : await deletion.authorize(candidates);
       if (authorized.length === 0) return;
-      await objects.remove(authorized.map(objectKey));
-      await upkeep.removed(authorized, limits);
+      // Winning the bucket can restart the grace period of a candidate.
+      const stillDue = new Set(await upkeep.doomed(limits, expiryNow(clock)));
+      const deletable = authorized.filter((id) => stillDue.has(id));
+      if (deletable.length === 0) return;
+      await objects.remove(deletable.map(objectKey));
+      await upkeep.removed(deletable, limits);
     }
   }
 

@@ -275,8 +275,11 @@ export class BucketOwnership {
     const ownToken = newToken(random);
     const prepared = await tables.prepare(state, ownToken, candidates);
     if (prepared === undefined) return undefined;
-    const { token, idle, deletable } = prepared;
-    await generations.create({ generation, token, server: state.server, intervalMs, idle, ends, endsDue });
+    const { deletable, ...stored } = prepared;
+    const { server } = state;
+    const isNewInstance = head !== undefined && head.server.instance !== server.instance;
+    const unownedSinceMs = isNewInstance ? (head.preparedAtMs ?? 0) : undefined;
+    await generations.create({ ...stored, generation, server, intervalMs, ends, endsDue, unownedSinceMs });
     const after = await this.#inspect();
     return after.head?.token === ownToken ? deletable : undefined;
   }
@@ -303,7 +306,7 @@ export class BucketOwnership {
         else if (head.server.database !== state.server.database && !this.#disabled.databaseIdentity)
           throw await this.#block(state, 'copy');
         else if (headGeneration > state.generation)
-          await tables.confirmGeneration(headGeneration, head.token);
+          await tables.confirmGeneration(headGeneration, head.token, head.unownedSinceMs);
         else return { state, head, mayAdvance: await this.#hasPassedProbation(state, head) };
       }
     } catch (error) {

@@ -28,6 +28,11 @@ describe('a simulated cluster whose database is copied, restored and failed over
     t.diagnostic(JSON.stringify(Object.fromEntries(totals)));
   });
 
+  it('keeps the backups of a stalled original complete after a copy wins the bucket', async () => {
+    const { problems, counts } = await simulateCopies({ seed: 128 });
+    assert.deepEqual([problems, counts['copy won against a stalled original']], [[], 1]);
+  });
+
   for (const [guard, event, expected] of MUTATIONS) {
     it(`finds the loss without the guard "${guard}"`, async () => {
       for (let seed = 1; seed <= 100; seed++) {

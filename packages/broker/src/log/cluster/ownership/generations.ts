@@ -31,6 +31,13 @@ export interface Generation {
   readonly intervalMs: number;
   /** True if no broker had a session. A broker writes a later generation before it serves clients. */
   readonly idle: boolean;
+  /** When the token was stored, in ms since the Unix epoch, by PostgreSQL's clock. */
+  readonly preparedAtMs?: number | undefined;
+  /**
+   * Set in the first generation of a server instance, to the previous generation's `preparedAtMs`. Objects
+   * marked since then may have been marked by a copy while its original still owned the bucket.
+   */
+  readonly unownedSinceMs?: number | undefined;
   /** Lower bounds of the log end offsets. A cluster with many partitions omits them from most generations. */
   readonly ends?: readonly LogEnd[] | undefined;
   /** The next generation that should list the log ends. */

@@ -56,6 +56,8 @@ export interface PreparedAdvance {
   readonly deletable: readonly string[];
   /** True if no broker has a session. */
   readonly idle: boolean;
+  /** PostgreSQL's time, in ms since the Unix epoch. */
+  readonly preparedAtMs: number;
 }
 
 /** All methods reject with a DatabaseError. */
@@ -72,8 +74,12 @@ export interface OwnershipTables {
     token: string,
     candidates: readonly string[],
   ): Promise<PreparedAdvance | undefined>;
-  /** Moves from `generation - 1` to `generation`, if the next token is `token`. */
-  confirmGeneration(generation: number, token: string): Promise<void>;
+  /**
+   * Moves from `generation - 1` to `generation`, if the next token is `token`.
+   *
+   * @param unownedSinceMs if set, the move restarts the grace period of the objects marked since that time
+   */
+  confirmGeneration(generation: number, token: string, unownedSinceMs?: number): Promise<void>;
   /**
    * Blocks the database and records `acknowledged`. An earlier reason is kept. Does nothing if the server
    * instance or the last takeover is no longer that of `seen`.

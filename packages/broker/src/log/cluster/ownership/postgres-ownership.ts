@@ -41,15 +41,23 @@ const PREPARE: Statement = {
     update ownership set next_token = coalesce(next_token, $3)
     where generation = $1 and ${INSTANCE} = $2 and blocked is null
     returning next_token as token, not exists (select from sessions) as idle,
+      floor(extract(epoch from now()) * 1000)::float8 as "preparedAtMs",
       array(select id::text from objects where id = any ($4::uuid[]) and state in ('doomed', 'removed'))
         as deletable`,
 };
 
+/** $1 generation, $2 token, $3 `unownedSinceMs` or null. */
 const CONFIRM: Statement = {
   name: 'ownership_confirm',
   text: `
-    update ownership set generation = $1, token = $2, next_token = null
-    where generation = $1::bigint - 1 and next_token = $2`,
+    with confirmed as (
+      update ownership set generation = $1, token = $2, next_token = null
+      where generation = $1::bigint - 1 and next_token = $2
+      returning 1
+    )
+    update objects set since = now()
+    where $3::float8 is not null and exists (select from confirmed)
+      and state = 'doomed' and since >= to_timestamp($3::float8 / 1000)`,
 };
 
 /** $1 takeover, $2 instance, $3 reason, $4 to $8 the columns of acknowledged_ends. */
@@ -130,8 +138,8 @@ export class PostgresOwnership implements OwnershipTables {
     return (await this.#database.query<PreparedAdvance>(PREPARE, values))[0];
   }
 
-  async confirmGeneration(generation: number, token: string): Promise<void> {
-    await this.#database.query(CONFIRM, [generation, token]);
+  async confirmGeneration(generation: number, token: string, unownedSinceMs?: number): Promise<void> {
+    await this.#database.query(CONFIRM, [generation, token, unownedSinceMs ?? null]);
   }
 
   async block(seen: OwnershipState, reason: BlockReason, acknowledged: readonly LogEnd[]): Promise<void> {

@@ -89,12 +89,16 @@ export class SimulatedDatabase implements OwnershipTables {
       token: nextToken ?? token,
       deletable: candidates.filter(isMarked),
       idle: this.sessionRows.size === 0,
+      preparedAtMs: this.sequencer.now(),
     };
   }
 
-  async confirmGeneration(generation: number, token: string): Promise<void> {
-    if (this.row.generation === generation - 1 && this.row.nextToken === token)
-      this.row = { ...this.row, generation, token, nextToken: null };
+  async confirmGeneration(generation: number, token: string, unownedSinceMs = Infinity): Promise<void> {
+    if (this.row.generation !== generation - 1 || this.row.nextToken !== token) return;
+    this.row = { ...this.row, generation, token, nextToken: null };
+    for (const object of this.sequencer.objects.values())
+      if (object.state === 'doomed' && object.sinceMs >= unownedSinceMs)
+        object.sinceMs = this.sequencer.now();
   }
 
   async block(seen: OwnershipState, reason: BlockReason, acknowledged: readonly LogEnd[]): Promise<void> {
