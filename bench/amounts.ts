@@ -1,4 +1,4 @@
-// How much is sent: enough for several seconds at the speed of a Java client on one core, for every record size.
+// Record counts for each record size, enough for several seconds of a Java client on one core.
 export interface RecordSize {
   readonly title: string;
   readonly bytes: number;
@@ -11,7 +11,7 @@ export const SIZES: readonly RecordSize[] = [
   { title: '10 KB', bytes: 10_240, records: 120_000 },
 ];
 
-/** The share of the records that a producer sends before its rate counts. */
+/** Fraction of the records that are sent before the measurement starts. */
 const WARMUP_SHARE = 0.3;
 
 export function produceAmount(

@@ -1,18 +1,18 @@
-// Asks a broker the first question every Kafka client asks, ApiVersions, to see when it really answers.
+// Detects when a broker starts serving by sending ApiVersions. An open port is not enough, because a broker
+// may accept connections long before it serves them.
 //
-// The request is the oldest layout there is (header v1, body v0), written out by hand so that the probe costs nothing
-// and depends on nothing that is being measured:
+// The request uses header v1 and body v0. It is hard-coded, so that the probe is cheap and independent of the
+// code being measured:
 //
-//   size int32 | api key int16 = 18 | api version int16 = 0 | correlation id int32 | client id length int16 = -1
-//
-// A listening port is not an answer: a broker may accept connections long before it serves them.
+//   size int32 | api key int16 = 18 | api version int16 = 0 | correlation id int32 | client id length int16 =
+//   -1
 import { connect } from 'node:net';
 
 const REQUEST = Buffer.from('0000000a0012000000000001ffff', 'hex');
 const RETRY_MS = 2;
 const ANSWER_MS = 1_000;
 
-/** One attempt: true when the broker answered ApiVersions without an error. */
+/** Returns true if the broker responded to ApiVersions without an error. */
 function attempt(host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, noDelay: true });
@@ -34,7 +34,10 @@ function attempt(host: string, port: number): Promise<boolean> {
   });
 }
 
-/** Resolves with `performance.now()` at the first answer; undefined when there was none before the deadline. */
+/**
+ * Resolves to the `performance.now()` time of the first response, or to undefined if there is none before the
+ * deadline.
+ */
 export async function firstAnswer(
   host: string,
   port: number,

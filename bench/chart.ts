@@ -1,8 +1,9 @@
-// The bar chart of a run: for every row, how many times better one system is than the others, as SVG.
+// Draws a run as an SVG bar chart that shows, for each row, how many times better one system is than the
+// others.
 //
-// Bars grow from 1 (equal), to the right where the subject is better and to the left where it is worse, on a logarithmic
-// scale: twice as good and half as good are equally far from the middle. Higher and lower is "better" by metric, so one
-// picture can hold throughput, CPU, latency, memory and start time.
+// Bars start at 1 (equal) and grow to the right where the subject is better and to the left where it is
+// worse. The scale is logarithmic, so 2× and 1/2× have the same length. Each metric defines whether higher or
+// lower is better, so one chart can show throughput, CPU, latency, memory and startup time.
 import { BarChart } from 'echarts/charts';
 import { GridComponent, LegendComponent, MarkLineComponent, TitleComponent } from 'echarts/components';
 import { init, use } from 'echarts/core';
@@ -12,7 +13,7 @@ import type { SystemName } from './system.ts';
 
 use([BarChart, GridComponent, LegendComponent, MarkLineComponent, TitleComponent, SVGRenderer]);
 
-/** The metrics that a chart shows; the table has all of them. */
+/** The metrics in the chart. The table shows all metrics. */
 const CHARTED: ReadonlySet<Metric> = new Set([
   'recordsPerSecond',
   'cpuSecondsPerGb',
@@ -22,7 +23,7 @@ const CHARTED: ReadonlySet<Metric> = new Set([
   'idleMegabytes',
   'peakMegabytes',
 ]);
-/** CPU is drawn for the durable load alone: the other rows say the same at a lower rate. */
+/** CPU is charted only for the durable load. The other rows show the same at a lower rate. */
 function charted({ group, metric }: SummaryRow): boolean {
   return CHARTED.has(metric) && (metric !== 'cpuSecondsPerGb' || group === 'durable');
 }
@@ -38,7 +39,7 @@ const HEADER_HEIGHT = 120;
 const FOOTER_HEIGHT = 50;
 const LABEL_WIDTH = 360;
 
-/** 4 -> "4×", 0.25 -> "1/4×", 1.53 -> "1.5×". */
+/** Formats a ratio: 4 as "4×", 0.25 as "0.25×" and 1.53 as "1.5×". */
 export function times(value: number): string {
   if (value >= 100) return `${Math.round(value)}×`;
   if (value >= 0.95) return `${Number(value.toPrecision(2))}×`;
@@ -53,7 +54,7 @@ export interface ChartInput {
   readonly bases: readonly { readonly name: SystemName; readonly title: string }[];
 }
 
-/** The chart as an SVG document, or undefined when there is nothing to compare. */
+/** Returns the chart as an SVG document, or undefined if there is nothing to compare. */
 export function drawChart({ title, subtitle, rows, subject, bases }: ChartInput): string | undefined {
   const drawn = rows.filter(
     (row) => charted(row) && bases.some(({ name }) => timesBetter(row, subject, name)),
@@ -61,7 +62,7 @@ export function drawChart({ title, subtitle, rows, subject, bases }: ChartInput)
   if (drawn.length === 0) return undefined;
   const values = bases.map(({ name }) => drawn.map((row) => timesBetter(row, subject, name)));
   const exponents = values.flat().map((value) => Math.log2(value ?? 1));
-  // Room for the label at the end of the longest bar on either side.
+  // Leave space for the label of the longest bar on each side.
   const left = Math.floor(Math.min(0, ...exponents) - 0.6);
   const right = Math.ceil(Math.max(0, ...exponents) + 0.6);
   const chart = init(null, null, {
@@ -75,7 +76,7 @@ export function drawChart({ title, subtitle, rows, subject, bases }: ChartInput)
     backgroundColor: '#ffffff',
     color: COLORS,
     title: { text: title, subtext: subtitle, left: 16, top: 12, textStyle: { fontSize: 18 } },
-    // Without a browser text widths are estimates: the gap keeps entries apart.
+    // Without a browser, text widths are only estimated, so use a wide gap.
     legend: { top: 76, left: LABEL_WIDTH, itemGap: 48, data: bases.map((base) => base.title) },
     grid: { left: LABEL_WIDTH, right: 60, top: HEADER_HEIGHT, bottom: FOOTER_HEIGHT },
     xAxis: {

@@ -1,30 +1,31 @@
-// Programs that the bench starts: servers, load generators, build steps.
+// Starts the benchmark's child processes: servers, load generators and build steps. Each leads a new process
+// group, so that stopping it also stops its descendants (npm starts node, and the Kafka script starts a JVM).
 //
-// Each one becomes the leader of a process group of its own, so that stopping it stops what it started in turn (npm
-// starts node, the Kafka script starts a JVM). What must stay true: nothing started here outlives the bench. `killAll`
-// is synchronous and is called on every way out, ctrl-C included; no wait here is without a bound.
+// Invariants:
+// - No child outlives the benchmark. `killAll` is synchronous and runs on every exit path, including Ctrl-C.
+// - Every wait has a timeout.
 import { spawn } from 'node:child_process';
 import { basename } from 'node:path';
 
-/** How a program ended: its exit code, or the signal that ended it. */
+/** A process's exit code, or the signal that terminated it. */
 export interface Exit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
 }
 
-/** A running program and, through its process group, everything it started. */
+/** A running process and its process group. */
 export interface Child {
   readonly pid: number;
-  /** Milliseconds of `performance.now()` at the moment of the spawn. */
+  /** The `performance.now()` time of the spawn. */
   readonly spawnedAt: number;
   readonly exited: Promise<Exit>;
-  /** The last part of what it wrote to stdout and stderr, for error messages. */
+  /** Returns the end of its stdout and stderr, for error messages. */
   tail(): string;
-  /** SIGTERM, then SIGKILL to the group after `graceMs`. Resolves when the program itself is gone. */
+  /** Sends SIGTERM to the group, then SIGKILL after `graceMs`. Resolves when the process has exited. */
   stop(graceMs?: number): Promise<void>;
 }
 
-/** A program ended with a failure, or not in time. The message carries the end of its output. */
+/** A command failed or timed out. The message includes the end of its output. */
 export class CommandFailed extends Error {
   override readonly name = 'CommandFailed';
   readonly code = 'COMMAND_FAILED';
@@ -44,18 +45,18 @@ function killGroup(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(-pid, signal);
   } catch (error) {
-    // ESRCH: the whole group is gone already, which is what was wanted.
+    // ESRCH means that the whole group has already exited.
     if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
   }
 }
 
-/** Kills every process group started here that may still have members. Synchronous: usable in an exit handler. */
+/** Kills all remaining process groups. It is synchronous, so an exit handler can call it. */
 export function killAll(): void {
   for (const pid of groups) killGroup(pid, 'SIGKILL');
   groups.clear();
 }
 
-/** Starts a program; it is running when this returns, or the promise of its exit rejects with the reason. */
+/** Starts a process. If the spawn fails, `exited` rejects. */
 export function startChild(command: readonly string[], options: SpawnOptions = {}): Child {
   const [file, ...args] = command;
   if (file === undefined) throw new CommandFailed('an empty command cannot be started');
@@ -79,7 +80,7 @@ export function startChild(command: readonly string[], options: SpawnOptions = {
     child.once('error', (cause) =>
       reject(new CommandFailed(`cannot start ${file}: ${cause.message}`, { cause })),
     );
-    // 'close', not 'exit': by then all of its output has been read.
+    // Use 'close' instead of 'exit', so that all output has been read.
     child.once('close', (code, signal) => resolve({ code, signal }));
   });
   exited.catch(() => {});
@@ -105,7 +106,10 @@ export function startChild(command: readonly string[], options: SpawnOptions = {
   };
 }
 
-/** Runs a program to its end and returns what it wrote to stdout. Fails on a non-zero exit or after `timeoutMs`. */
+/**
+ * Runs a command to completion and returns its stdout. Rejects on a non-zero exit status or after
+ * `timeoutMs`.
+ */
 export async function run(
   command: readonly string[],
   options: SpawnOptions & { readonly timeoutMs: number },
@@ -136,7 +140,7 @@ export async function run(
   }
 }
 
-/** The program that does the work: what taskset starts, and of a JVM the tool. */
+/** Returns a command's short name, skipping `taskset` and naming the tool class for a JVM. */
 function programName(command: readonly string[]): string {
   const words = command[0] === 'taskset' ? command.slice(3) : command;
   const tool = words.find((word) => word.startsWith('org.apache.kafka.tools.'));
@@ -144,6 +148,6 @@ function programName(command: readonly string[]): string {
 }
 
 function failure(command: readonly string[], what: string, child: Child): string {
-  // What comes first goes into a report: it says what failed without naming places on this machine.
+  // The first line goes into the published report, so it must not contain local paths.
   return `${programName(command)} ${what}.\n${command.join(' ')}\nThe end of its output:\n${child.tail()}`;
 }

@@ -1,8 +1,8 @@
-// Reads V8's .cpuprofile and says which functions the time went to.
+// Summarizes a V8 .cpuprofile by each function's self time.
 //
-// The file holds a tree of call sites, the id of the site that was running at every sample, and the microseconds between
-// one sample and the next. Self time of a function is the sum over every site it was called from: callers do not matter
-// here, since the question is which code to make cheaper.
+// The file contains a tree of call sites, the site that was running at each sample, and the microseconds
+// between samples. A function's self time is summed over all its call sites, because the goal is to find the
+// code that is worth optimizing.
 
 interface CallFrame {
   readonly functionName: string;
@@ -11,7 +11,7 @@ interface CallFrame {
   readonly lineNumber: number;
 }
 
-/** The part of the format that is used here. */
+/** The subset of the format that this module uses. */
 export interface CpuProfile {
   readonly nodes: readonly { readonly id: number; readonly callFrame: CallFrame }[];
   readonly samples: readonly number[];
@@ -20,14 +20,14 @@ export interface CpuProfile {
 
 export interface SelfTime {
   readonly name: string;
-  /** File and line; empty for what is not JavaScript: `(garbage collector)`, `(program)`, native functions. */
+  /** File and line. Empty for `(garbage collector)`, `(program)` and native functions. */
   readonly where: string;
   readonly seconds: number;
 }
 
 export interface ProfileSummary {
   readonly functions: readonly SelfTime[];
-  /** Everything but `(idle)`. */
+  /** All time except `(idle)`. */
   readonly busySeconds: number;
   readonly idleSeconds: number;
 }
@@ -40,7 +40,7 @@ function place({ url, lineNumber }: CallFrame, root: string): string {
   return `${path}:${lineNumber + 1}`;
 }
 
-/** Self times of all functions, the largest first. `root` is cut from the front of file names. */
+/** Returns the self times of all functions, largest first. Strips `root` from file names. */
 export function summarizeProfile(profile: CpuProfile, root: string): ProfileSummary {
   const frames = new Map(profile.nodes.map(({ id, callFrame }) => [id, callFrame]));
   const functions = new Map<string, { name: string; where: string; seconds: number }>();
@@ -48,7 +48,7 @@ export function summarizeProfile(profile: CpuProfile, root: string): ProfileSumm
   let busySeconds = 0;
   for (const [index, id] of profile.samples.entries()) {
     const frame = frames.get(id);
-    // A sample's own time is the delta that follows it; V8 can emit slightly negative ones.
+    // A sample's duration is the delta after it. V8 can emit slightly negative deltas.
     const seconds = Math.max(0, profile.timeDeltas[index + 1] ?? 0) / 1e6;
     if (frame === undefined) continue;
     if (frame.functionName === IDLE) {

@@ -1,7 +1,6 @@
-// A port that a server of the bench can listen on.
-//
-// Taken from below the kernel's range for outgoing connections, so that no client of anybody takes it between this
-// check and the server's start. Kafka's controller listens 1,000 ports above its broker, so both must be free.
+// Finds a port for a benchmark server. The range is below the ephemeral ports, so that no outgoing connection
+// takes the port before the server starts. Kafka's controller listens 1,000 ports above its broker, so both
+// must be free.
 import { isFree } from '../test/crash/free-ports.ts';
 
 const LOWEST = 21_000;

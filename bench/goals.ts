@@ -1,4 +1,4 @@
-// What Moldau has to show against Kafka as shipped, as ratios of the same run.
+// Moldau's performance goals, as ratios to Kafka with default configs in the same run.
 import { ratio, type Metric, type SummaryRow } from './measurement.ts';
 
 interface Goal {
@@ -48,7 +48,7 @@ export interface Verdict {
   readonly met: boolean;
 }
 
-/** Every goal beside every row it speaks of that has been measured. */
+/** Evaluates each goal against every measured row that it matches. */
 export function verdicts(rows: readonly SummaryRow[]): Verdict[] {
   return GOALS.flatMap(({ what, row: pattern, metric, wanted }) =>
     rows

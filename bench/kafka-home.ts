@@ -1,7 +1,7 @@
-// Where Apache Kafka is: the script that starts a broker, and its jars, which hold the load generators too.
+// Locates Apache Kafka: the script that starts a broker, and the jars, which include the load generators.
 //
-// The script is not part of this repository; it lies in a folder `shared/services` beside it (MOLDAU_SHARED names
-// another `shared`). The jars come with the script's first start (KAFKA_DIST names their folder).
+// The script is in `shared/services` beside this repository (or under MOLDAU_SHARED). Its first run downloads
+// the jars into KAFKA_DIST.
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -9,22 +9,22 @@ import { startChild } from './child.ts';
 import { freePort } from './free-port.ts';
 
 export const KAFKA_VERSION = '4.4.0';
-/** The first start downloads some 120 jars with Maven. */
+/** The first start downloads about 120 jars with Maven. */
 const INSTALL_TIMEOUT_MS = 600_000;
 
 export interface KafkaHome {
   readonly services: string;
-  /** Holds lib/*.jar. */
+  /** Contains lib/*.jar. */
   readonly dist: string;
 }
 
-/** Something the bench needs is not on this machine. The message says what and where it was looked for. */
+/** Something that the benchmark needs is missing. The message says where it was expected. */
 export class NotFound extends Error {
   override readonly name = 'NotFound';
   readonly code = 'NOT_FOUND';
 }
 
-/** Finds Kafka, and lets the script fetch its jars when it has not yet. */
+/** Locates Kafka, downloading its jars if necessary. */
 export async function findKafka(root: string, scratch: string): Promise<KafkaHome> {
   const shared = resolve(root, process.env['MOLDAU_SHARED'] ?? join('..', 'shared'));
   const services = join(shared, 'services');
@@ -40,7 +40,7 @@ export async function findKafka(root: string, scratch: string): Promise<KafkaHom
   return { services, dist };
 }
 
-/** The script fetches the jars before it starts a broker: start one, and stop it once it is ready. */
+/** The script downloads the jars before it starts a broker, so start one and stop it once it is ready. */
 async function install(script: string, dist: string, scratch: string): Promise<void> {
   process.stderr.write(`bench: fetching Kafka ${KAFKA_VERSION}'s jars, once ...\n`);
   const port = await freePort();

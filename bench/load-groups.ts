@@ -1,4 +1,5 @@
-// Load on groups, by programs of our client in `groups/`, pinned to the load's core: what is compared is how brokers coordinate, and both get the same members.
+// Generates group load with the programs in `groups/`, which use Moldau's client and are pinned to the load
+// core. Every broker gets the same members, so only the coordination differs.
 import { join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { startChild, type Child } from './child.ts';
@@ -6,11 +7,11 @@ import { JOINED, type JobsDone, type MemberLine } from './groups/lines.ts';
 import { LOAD_CORE } from './system.ts';
 
 const root = resolve(import.meta.dirname, '..');
-/** Until a process of members is there. */
+/** Time allowed for a member process to start. */
 const START_MS = 10_000;
 const LOOK_MS = 20;
 
-/** @param onLine gets each whole line of its output */
+/** @param onLine receives each complete line of stdout */
 function program(name: string, args: readonly (string | number)[], onLine?: (line: string) => void): Child {
   let rest = '';
   const file = join(import.meta.dirname, 'groups', `${name}.ts`);
@@ -25,7 +26,7 @@ function program(name: string, args: readonly (string | number)[], onLine?: (lin
   });
 }
 
-/** Records at a pace, or as fast as they are taken; see groups/pacer.ts. */
+/** Produces records at a fixed rate or as fast as possible. See groups/pacer.ts. */
 export const startPacer = (
   address: string,
   topic: string,
@@ -34,14 +35,14 @@ export const startPacer = (
 
 interface Process {
   readonly child: Child;
-  /** Partitions by member. */
+  /** Assigned partitions by member. */
   readonly members: Map<string, readonly number[]>;
 }
 
 export interface Change {
-  /** Until every partition had one reader again, and each member its share. */
+  /** Time until every partition had exactly one owner and the assignment was balanced. */
   readonly stableMs: number;
-  /** The longest time without a record of a partition that stayed with its member. */
+  /** The longest gap between records of a partition that did not move. */
   readonly keptPauseMs: number;
 }
 
@@ -50,7 +51,7 @@ export interface GroupSize {
   readonly members: number;
 }
 
-/** A consumer group whose members live in several processes. */
+/** A consumer group whose members run in several processes. */
 export class MeasuredGroup {
   readonly #address: string;
   readonly #topic: string;
@@ -65,7 +66,7 @@ export class MeasuredGroup {
     this.#size = size;
   }
 
-  /** So many processes of members come, all at one moment. */
+  /** Starts member processes that all join at the same time. */
   join(processes: number, timeoutMs: number): Promise<Change> {
     const at = Date.now() + START_MS;
     for (let one = 0; one < processes; one++) {
@@ -76,14 +77,14 @@ export class MeasuredGroup {
     return this.#stable(at, timeoutMs);
   }
 
-  /** The members of one process leave. */
+  /** Makes the members of one process leave gracefully. */
   leave(timeoutMs: number): Promise<Change> {
     const [gone] = this.#processes.splice(0, 1);
     void gone?.child.stop();
     return this.#stable(Date.now(), timeoutMs);
   }
 
-  /** They are gone without a word. */
+  /** Kills one member process with SIGKILL. */
   crash(timeoutMs: number): Promise<Change> {
     const [gone] = this.#processes.splice(0, 1);
     if (gone !== undefined) process.kill(-gone.child.pid, 'SIGKILL');
@@ -112,7 +113,7 @@ export class MeasuredGroup {
       await pause(LOOK_MS);
     }
     const stableMs = Math.max(0, this.#changedAt - from);
-    // What was held up comes now, if anything was.
+    // Wait for delayed records, so that their pauses are reported.
     await pause(2000);
     const after = this.#readers();
     const kept = this.#pauses.filter(({ partition }) => before.get(partition) === after.get(partition));
@@ -137,13 +138,13 @@ export class MeasuredGroup {
   }
 }
 
-/** A share group of many workers: resolves when all of them have joined. */
+/** Starts a share group with many workers. Resolves when all have joined. */
 export async function startWorkers(
   address: string,
   topic: string,
   workers: number,
   jobs: readonly number[],
-): Promise<{ readonly child: Child; /** What the next number of jobs took. */ next(): Promise<JobsDone> }> {
+): Promise<{ readonly child: Child; /** Resolves to the result of the next job count. */ next(): Promise<JobsDone> }> {
   const joined = Promise.withResolvers<void>();
   const results: JobsDone[] = [];
   let wake = (): void => undefined;

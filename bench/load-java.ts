@@ -1,8 +1,8 @@
-// Load from Kafka's own tools, with their defaults: ProducerPerformance and ConsumerPerformance of the Java client.
+// Generates load with the Java client's ProducerPerformance and ConsumerPerformance, using their defaults.
 //
-// The JVM gets the options that Kafka's own shell scripts give it and is pinned to the load's core. A Java client needs
-// seconds to warm up on one core, so the producer's first records are left out by the tool itself (--warmup-records),
-// and the consumer's rate is the tool's own fetch rate, without the time to join the group.
+// The JVM gets the same options as in Kafka's shell scripts and is pinned to the load core. It needs seconds
+// to warm up, so the producer excludes its first records (--warmup-records). The consumer's rate is the
+// tool's fetch rate, which excludes the time to join the group.
 import { join } from 'node:path';
 import { run } from './child.ts';
 import type { KafkaHome } from './kafka-home.ts';
@@ -18,32 +18,35 @@ const JVM_OPTIONS = [
 ];
 const ADMIN_TIMEOUT_MS = 90_000;
 const LOAD_TIMEOUT_MS = 300_000;
-/** The tool waits so long for the first records: a log-in over TLS takes a cold JVM longer than the 10 s that it allows by itself. */
+/**
+ * How long the consumer waits for its first records. Its default of 10 s is too short for a cold JVM to
+ * authenticate over TLS.
+ */
 const JOIN_TIMEOUT_MS = 60_000;
 
 export interface ProduceRun {
   readonly topic: string;
   readonly recordSize: number;
-  /** All records that are sent, the warm-up among them. */
+  /** Total number of records, including the warm-up. */
   readonly records: number;
   readonly warmupRecords: number;
-  /** Settings of the producer besides its defaults, as `name=value`. */
+  /** Additional producer configs as `name=value`. */
   readonly settings?: readonly string[];
-  /** A transaction is committed, and the next begun, whenever this many milliseconds are over; undefined: no transactions. */
+  /** Duration of each transaction. If undefined, the producer is not transactional. */
   readonly transactionMs?: number;
-  /** How it gets in, where that is not open to all. */
+  /** Client properties file for a secured listener. */
   readonly configFile?: string;
 }
 
 export interface ProduceResult {
   readonly recordsPerSecond: number;
-  /** Milliseconds from send to acknowledgement, queueing in the client included. */
+  /** Average time from send to acknowledgement, including queueing in the client. */
   readonly averageAckMs: number;
 }
 
 /**
- * What the tool prints last: of the whole run, or of its part after the warm-up. The tool ends well even when records
- * were not acknowledged in time; it only leaves them out of its count.
+ * Parses the summary of the whole run, or of the part after the warm-up. The tool exits successfully even if
+ * some records were not acknowledged, so the count is checked here.
  */
 export function parseProducer(output: string, records: number, warm: boolean): ProduceResult {
   const whole = summaryLine(output, 'records');
@@ -64,7 +67,7 @@ function summaryLine(output: string, kind: string): ProduceResult & { readonly c
   return { count: Number(match[1]), recordsPerSecond: Number(match[2]), averageAckMs: Number(match[3]) };
 }
 
-/** The last column of the tool's one line of figures, fetch.nMsg.sec, and the records it read. */
+/** Parses the record count and the fetch.nMsg.sec column of the tool's result line. */
 export function parseConsumer(output: string): {
   readonly recordsPerSecond: number;
   readonly records: number;
@@ -110,7 +113,7 @@ export class JavaLoad {
     return run(command, { timeoutMs });
   }
 
-  /** `configs`: settings of the topic as `name=value`. */
+  /** @param configs topic configs as `name=value` */
   async createTopic(
     address: string,
     topic: string,
@@ -138,7 +141,7 @@ export class JavaLoad {
     );
   }
 
-  /** Reads `records` of the topic from its start in a new group; returns records per second. */
+  /** Reads `records` from the start of the topic in a new group. Returns records per second. */
   async consume(address: string, topic: string, records: number, configFile?: string): Promise<number> {
     const args = [...placeOf(address, topic, configFile), '--num-records', String(records)];
     args.push('--timeout', String(JOIN_TIMEOUT_MS));

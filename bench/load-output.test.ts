@@ -1,4 +1,4 @@
-// The tools whose output is read here belong to others: these are lines that they really printed.
+// Tests the parsers with real output of the third-party tools.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseConsumer, parseProducer } from './load-java.ts';

@@ -1,4 +1,4 @@
-// A listener with TLS and SCRAM beside the open one, the same for every system, and what clients need to get in.
+// A TLS and SCRAM listener that is added to each system, and the client configs for it.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createAuthority, issue } from '@moldau/broker/security/certificates/authority.ts';
@@ -7,21 +7,21 @@ import { connect } from '@moldau/client';
 export const MECHANISM = 'SCRAM-SHA-512';
 export const USER = { username: 'bench', password: 'a password of the bench' };
 const HOST = '127.0.0.1';
-/** So far behind the open port; Kafka's controller is as far as its script puts it. */
+/** Offsets from the plaintext port. The controller's offset matches Kafka's start script. */
 const LOCKED_PORT = 1;
 const CONTROLLER_PORT = 1000;
 const SCRAM = 'org.apache.kafka.common.security.scram.ScramLoginModule required';
 
 export interface LockedListener {
-  /** Settings of a server whose open port is this one. */
+  /** Returns the configs for a server with this plaintext port. */
   settings(port: number): readonly string[];
-  /** PEM. */
+  /** The CA certificate in PEM. */
   readonly ca: string;
-  /** For Java's tools. */
+  /** Client properties file for the Java tools. */
   readonly configFile: string;
 }
 
-/** @param dir where its files are put */
+/** @param dir directory for the certificates and the properties file */
 export function lockedListener(dir: string): LockedListener {
   mkdirSync(dir, { recursive: true });
   const file = (name: string, text: string): string => {
@@ -59,7 +59,7 @@ export function lockedListener(dir: string): LockedListener {
   };
 }
 
-/** Makes the user, at the open port. @returns the address of the locked listener */
+/** Creates the SCRAM user through the plaintext listener. Returns the address of the secured listener. */
 export async function unlock(address: string): Promise<string> {
   await using kafka = connect({ brokers: [address] });
   await kafka.admin.users.set({ user: USER.username, password: USER.password, mechanism: MECHANISM });

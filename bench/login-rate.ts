@@ -1,4 +1,5 @@
-// `node login-rate.ts HOST:PORT CA.pem SECONDS`: opens connections, TLS and SCRAM and all, as fast as it can, each closed when it has logged in. Prints how many.
+// `node authentication-rate.ts HOST:PORT CA.pem SECONDS`: opens TLS connections and authenticates with SCRAM
+// as fast as possible, closing each immediately. Prints the count.
 import { readFileSync } from 'node:fs';
 import { openConnection } from '@moldau/client/connection/connect.ts';
 import { Authenticator } from '@moldau/client/connection/sasl/authenticator.ts';

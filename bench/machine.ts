@@ -1,4 +1,5 @@
-// The machine a run was made on, as far as it explains the figures; nothing that names or locates it.
+// Describes the machine of a run, checks its disk and measures its background load. Nothing in the results
+// identifies the machine.
 import { statfsSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem } from 'node:os';
 
@@ -10,7 +11,7 @@ export interface Machine {
   readonly node: string;
 }
 
-/** statfs types of the file systems that a data folder is likely to be on. */
+/** statfs magic numbers of common file systems. */
 const FILESYSTEMS: ReadonlyMap<number, string> = new Map([
   [0xef53, 'ext4'],
   [0x58465342, 'xfs'],
@@ -23,7 +24,7 @@ const FILESYSTEMS: ReadonlyMap<number, string> = new Map([
 const IN_MEMORY = new Set(['tmpfs', 'ramfs']);
 const LEAST_FREE_BYTES = 10e9;
 
-/** The data folder is where a measurement would mean nothing or fail. The message says why. */
+/** The data directory is unsuitable for a benchmark. The message says why. */
 export class UnsuitableDisk extends Error {
   override readonly name = 'UnsuitableDisk';
   readonly code = 'UNSUITABLE_DISK';
@@ -34,7 +35,7 @@ export function filesystem(dir: string): string {
   return FILESYSTEMS.get(type) ?? `type 0x${type.toString(16)}`;
 }
 
-/** Refuses a data folder whose figures would mean nothing: one in memory, or one that would fill up. */
+/** Rejects a data directory that is in memory or has too little free space. */
 export function checkDataDir(dir: string): void {
   const name = filesystem(dir);
   if (IN_MEMORY.has(name)) {

@@ -1,4 +1,4 @@
-// `npm run bench`: Moldau beside Apache Kafka on this machine, in the same run. See README.md in this folder.
+// `npm run bench`: benchmarks Moldau against Apache Kafka on this machine, in the same run. See README.md.
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { drawChart } from './chart.ts';
@@ -43,7 +43,7 @@ const SCENARIOS: readonly Scenario[] = [
   tlsScenario,
 ];
 const NEED_LIBRDKAFKA = ['durable', 'latency', 'transactions', 'compacted', 'cluster'] as const;
-/** Failures whose message says all there is to say. */
+/** Errors that are printed without a stack trace. */
 const EXPECTED = [NotFound, CommandFailed, UnsuitableDisk];
 const PROBE_TIMEOUT_MS = 10_000;
 
@@ -51,7 +51,7 @@ function say(text: string): void {
   process.stderr.write(`${new Date().toTimeString().slice(0, 8)} ${text}\n`);
 }
 
-/** Everything that is started from the shell, so that a missing program is named before anything runs. */
+/** Checks the external programs up front, so that a missing one is reported before anything runs. */
 async function checkPrograms(): Promise<void> {
   const needed: readonly (readonly string[])[] = [
     ['taskset', '-c', '0,1', 'true'],
@@ -87,7 +87,9 @@ function systems(options: Options, home: KafkaHome): System[] {
   ];
 }
 
-/** librdkafka needs a C compiler; where there is none, what does not need librdkafka is still measured. */
+/**
+ * Builds the librdkafka load generator. If that fails (it needs a C compiler), the other scenarios still run.
+ */
 async function librdkafka(wanted: boolean, cache: string): Promise<() => LibrdkafkaLoad> {
   if (!wanted)
     return () => {
@@ -126,7 +128,7 @@ async function measure(
   const wanted = SCENARIOS.filter(({ groups }) => groups.some((group) => bench.wants(group)));
   for (let round = 1; round <= options.rounds; round++) {
     for (const scenario of wanted) {
-      // Who comes second finds the disk still busy with what the first has left.
+      // Alternate the order, because the second system finds the disk still busy with the first one's writes.
       for (const system of round % 2 === 1 ? list : list.toReversed()) {
         const cores = await coresInUse();
         otherWork.push(cores);
@@ -138,7 +140,7 @@ async function measure(
           process.stderr.write(`${headline(figures)}\n`);
         } catch (error) {
           const reason = (error as Error).message;
-          // Only the first line is kept in the results: the rest may name places on this machine.
+          // Keep only the first line in the results, because the rest may contain local paths.
           const [summary = ''] = reason.split('\n', 1);
           failures.push({ scenario: scenario.name, system: system.name, round, reason: summary });
           say(`FAILED: ${reason}`);
@@ -149,7 +151,7 @@ async function measure(
   return { samples, failures, otherWork };
 }
 
-/** Writes the three files of a run and returns where the table is. */
+/** Writes the run's Markdown, JSON and SVG files. Returns the path of the Markdown file. */
 function write(result: RunResult, out: string, note: string): string {
   mkdirSync(out, { recursive: true });
   const base = `${result.date}-${result.name}`;
@@ -198,7 +200,7 @@ async function bench(options: Options, cache: string, dataDir: string): Promise<
   };
 }
 
-/** Whatever happens to this process, nothing that it started stays, and no data. */
+/** Kills all child processes and removes the data directory when this process exits. */
 function cleanUpAtExit(dataDir: string): void {
   const clean = () => {
     killAll();
@@ -219,7 +221,7 @@ function cleanUpAtExit(dataDir: string): void {
 
 const readNote = (name: string): string => readFileSync(name, 'utf8');
 
-/** Benches of their own, by their first word: of client libraries, of connectors, and of a change. */
+/** The other benchmarks, by subcommand: client libraries, connectors, and before/after comparison. */
 const OTHERS: Readonly<
   Record<string, { usage: string; run: (args: readonly string[], dataDir: string) => Promise<string> }>
 > = {

@@ -1,11 +1,11 @@
-// What the bench measures, and how its figures are brought together.
+// The benchmark's metrics and how they are aggregated.
 //
-//   sample     one figure of one system in one round: (row, metric, system, round) -> value
-//   summary    the same without rounds: the median of them per system
-//   ratio      one system's median by another's of the same run; nothing is compared across runs
+//   sample     one value of one system in one round: (row, metric, system, round) -> value
+//   summary    the median over the rounds, per system
+//   ratio      one system's median divided by another's; results of different runs are never compared
 import type { SystemName } from './system.ts';
 
-/** What `--only` chooses from. */
+/** The values of `--only`. */
 export const GROUPS = [
   'produce',
   'consume',
@@ -29,7 +29,7 @@ interface MetricInfo {
   readonly digits: number;
 }
 
-/** Every metric, in the order in which a table shows them. */
+/** All metrics, in table order. The keys are stored in the result files. */
 export const METRICS = {
   recordsPerSecond: { title: 'throughput', unit: 'records/s', better: 'higher', digits: 0 },
   megabytesPerSecond: { title: 'throughput', unit: 'MB/s', better: 'higher', digits: 1 },
@@ -63,10 +63,10 @@ export const METRICS = {
 
 export type Metric = keyof typeof METRICS;
 
-/** One measured value, before it is known of which round it is. */
+/** One measured value, without its system and round. */
 export interface Figure {
   readonly group: Group;
-  /** What was done, in words: `Java, 1 KB, 12 partitions: produce`. */
+  /** Describes the workload, such as `Java, 1 KB, 12 partitions: produce`. Stored in the result files. */
   readonly row: string;
   readonly metric: Metric;
   readonly value: number;
@@ -77,7 +77,7 @@ export interface Sample extends Figure {
   readonly round: number;
 }
 
-/** A part of a run that did not come to its end. */
+/** A scenario that did not finish. */
 export interface Failure {
   readonly scenario: string;
   readonly system: SystemName;
@@ -89,7 +89,7 @@ export interface SummaryRow {
   readonly group: Group;
   readonly row: string;
   readonly metric: Metric;
-  /** The median over the rounds; absent when a system has no figure. */
+  /** The median over the rounds, by system. Systems without a value are absent. */
   readonly medians: ReadonlyMap<SystemName, number>;
 }
 
@@ -101,7 +101,7 @@ export function median(values: readonly number[]): number {
   return (lower + upper) / 2;
 }
 
-/** Groups the samples by row and metric, in the order in which they first came. */
+/** Groups the samples by row and metric, in order of first appearance. */
 export function summarize(samples: readonly Sample[]): SummaryRow[] {
   const rows = Map.groupBy(samples, ({ row, metric }) => `${row}\n${metric}`);
   return [...rows.values()].map((members) => {
@@ -114,14 +114,14 @@ export function summarize(samples: readonly Sample[]): SummaryRow[] {
   });
 }
 
-/** `subject` by `base`, or undefined when one of them has no figure (or the base is zero). */
+/** Returns `subject` divided by `base`, or undefined if either has no value or the base is zero. */
 export function ratio(row: SummaryRow, subject: SystemName, base: SystemName): number | undefined {
   const above = row.medians.get(subject);
   const below = row.medians.get(base);
   return above === undefined || below === undefined || below === 0 ? undefined : above / below;
 }
 
-/** How many times better the subject is: above 1 is better, whichever way the metric points. */
+/** Returns how many times better the subject is. Above 1 is better for every metric. */
 export function timesBetter(row: SummaryRow, subject: SystemName, base: SystemName): number | undefined {
   const plain = ratio(row, subject, base);
   if (plain === undefined || plain === 0) return undefined;

@@ -1,4 +1,4 @@
-// The command line of `npm run bench`.
+// Parses the command line of `npm run bench`.
 import { parseArgs } from 'node:util';
 import { GROUPS, type Group } from './measurement.ts';
 import type { SystemName } from './system.ts';
@@ -44,7 +44,7 @@ export interface Options {
   readonly render: string | undefined;
 }
 
-/** The command line was not understood. The message says what is wrong with it. */
+/** The command line is invalid. */
 export class UsageError extends Error {
   override readonly name = 'UsageError';
   readonly code = 'USAGE';

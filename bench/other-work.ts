@@ -1,23 +1,22 @@
-// How much the machine does besides the bench: what tells a result from noise.
-//
-// Looked at just before each scenario, when nothing of the bench runs. Two cores are too few to share: a third
-// program takes its time from the server or from the load, and the figures then say how the kernel divided it.
+// Measures the machine's background load just before each scenario, while no benchmark process is running. On
+// two cores, any other program takes CPU time from the server or the load generator and invalidates the
+// result.
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 
 const SAMPLE_MS = 500;
 
-/** Cores in use above this make a run worthless. */
+/** Background load above this many cores invalidates a run. */
 export const NOISY_CORES = 0.2;
 
-/** The `cpu` line of /proc/stat: all ticks, and those in which nothing ran (idle and waiting for a disk). */
+/** Parses the `cpu` line of /proc/stat. `idle` includes iowait. */
 export function parseTicks(text: string): { readonly total: number; readonly idle: number } {
   const fields = text.slice(0, text.indexOf('\n')).trim().split(/\s+/).slice(1, 9).map(Number);
   const total = fields.reduce((sum, ticks) => sum + ticks, 0);
   return { total, idle: (fields[3] ?? 0) + (fields[4] ?? 0) };
 }
 
-/** Cores in use by anything at all over half a second. */
+/** Returns the average number of busy cores over half a second. */
 export async function coresInUse(): Promise<number> {
   const before = parseTicks(readFileSync('/proc/stat', 'utf8'));
   await new Promise((resolve) => setTimeout(resolve, SAMPLE_MS));

@@ -1,10 +1,11 @@
-// What Linux says about a server's processes: their CPU time and their memory, read from /proc.
+// Reads a server's CPU time and memory from /proc.
 //
-// A server is a tree (a shell and its JVM; npm, a shell and node), and its costs are the sum over the tree. A process
-// that has ended no longer counts, so readings are taken while the server runs and only differences are used for CPU.
+// A server is a process tree (such as a shell and its JVM), and its cost is the sum over the tree. Exited
+// processes are not counted, so readings are taken while the server runs, and CPU time is used only as a
+// difference.
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
-/** The kernel reports CPU time in ticks of 1/100 s on every Linux that Node runs on (USER_HZ). */
+/** USER_HZ, which is 100 on every Linux that Node supports. */
 const TICKS_PER_SECOND = 100;
 const KIB = 1024;
 
@@ -17,13 +18,13 @@ interface ProcessStat {
 
 /** Memory of a set of processes, in bytes. */
 export interface Memory {
-  /** Resident now. */
+  /** Current resident size. */
   readonly resident: number;
-  /** The highest it has been (the kernel's high-water mark). */
+  /** Peak resident size (VmHWM). */
   readonly peak: number;
 }
 
-/** Reads one line of /proc/PID/stat. The name is in brackets and may itself hold spaces and brackets. */
+/** Parses /proc/PID/stat. The name is in parentheses and may itself contain spaces and parentheses. */
 export function parseStat(text: string): ProcessStat {
   const open = text.indexOf('(');
   const close = text.lastIndexOf(')');
@@ -41,11 +42,11 @@ function readProc(pid: number | string, file: string): string | undefined {
   try {
     return readFileSync(`/proc/${pid}/${file}`, 'utf8');
   } catch {
-    return undefined; // It ended between being listed and being read.
+    return undefined; // The process exited after it was listed.
   }
 }
 
-/** The processes below and including `root` whose names pass the filter. */
+/** Returns `root` and its descendants, filtered by name. */
 export function processTree(root: number, accept: (name: string) => boolean = () => true): number[] {
   const stats = readdirSync('/proc')
     .filter((entry) => /^\d+$/.test(entry))
@@ -64,7 +65,7 @@ export function processTree(root: number, accept: (name: string) => boolean = ()
   return stats.filter(({ pid, name }) => tree.has(pid) && accept(name)).map(({ pid }) => pid);
 }
 
-/** CPU seconds, user and system, that these processes have used since they started. */
+/** Returns the processes' total user and system CPU time, in seconds. */
 export function cpuSeconds(pids: readonly number[]): number {
   let sum = 0;
   for (const pid of pids) {
@@ -74,7 +75,10 @@ export function cpuSeconds(pids: readonly number[]): number {
   return sum;
 }
 
-/** The same to the nanosecond, of the threads that live now: for short loads, during which none ends. */
+/**
+ * Returns the CPU time of the live threads with nanosecond precision, in seconds. Use it for short loads
+ * during which no thread exits.
+ */
 export function threadSeconds(pids: readonly number[]): number {
   const threads = pids.flatMap((pid) => readdirSync(`/proc/${pid}/task`).map((id) => `${pid}/task/${id}`));
   return threads.reduce((sum, id) => sum + Number.parseInt(readProc(id, 'schedstat') ?? '0', 10), 0) / 1e9;
@@ -95,7 +99,7 @@ function kib(status: string, name: string): number {
   return Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(status)?.[1] ?? 0) * KIB;
 }
 
-/** Which of the processes listens on a port. */
+/** Returns the PID of the process that listens on the port. */
 export function listenerOn(port: number, pids: readonly number[]): number {
   const hex = port.toString(16).toUpperCase().padStart(4, '0');
   const listens = new RegExp(String.raw`^ *\d+: [\dA-F]+:${hex} [\dA-F]+:0000 0A .*`, 'gm');
@@ -112,6 +116,6 @@ function linkOf(path: string): string {
   try {
     return readlinkSync(path);
   } catch {
-    return ''; // It was closed meanwhile.
+    return ''; // The descriptor was closed in the meantime.
   }
 }

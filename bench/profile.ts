@@ -1,10 +1,10 @@
-// Profiles Moldau under a load and prints the functions that its time goes to.
+// Profiles Moldau under load and prints the functions with the most self time.
 //
 //   node tools/run.mjs bench/profile.ts [--load produce|consume|latency|java] [--records N] [--size BYTES]
 //                                       [--partitions N] [--top N] [--out DIR]
 //
-// The server runs on one core with V8's sampling profiler; the load is on the other, as in the bench. The .cpuprofile
-// stays in .cache/profiles (or --out) for a viewer: Chrome's developer tools open it.
+// As in the benchmark, the server runs on one core and the load on another. V8's .cpuprofile is saved in
+// .cache/profiles (or --out), and Chrome DevTools can open it.
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -39,7 +39,7 @@ function wholeNumber(flag: string, text: string): number {
   return value;
 }
 
-/** Runs the load; returns what it says about itself. A produce comes before a consume, and is in the profile too. */
+/** Runs the load and returns its summary. The consume load produces first, and the profile includes that. */
 async function drive(
   load: Load,
   server: Server,
@@ -81,7 +81,7 @@ function lines(functions: readonly SelfTime[], busy: number, top: number): strin
     .join('\n');
 }
 
-/** The profile of the server: the largest, when threads of it have written profiles of their own. */
+/** Returns the main thread's profile. Worker threads write their own, smaller ones. */
 function largestProfile(dir: string): string {
   const files = readdirSync(dir)
     .filter((file) => file.endsWith('.cpuprofile'))

@@ -1,4 +1,5 @@
-// The page that a run leaves behind: what was compared and how, what was wanted, every figure, and the ratios.
+// Renders a run's Markdown report: the systems, the goals, all measurements with their ratios, and the
+// method.
 import { verdicts } from './goals.ts';
 import type { Machine } from './machine.ts';
 import {
@@ -13,12 +14,12 @@ import {
 import { NOISY_CORES } from './other-work.ts';
 import type { SystemName } from './system.ts';
 
-/** Everything that a run found; what the .json file holds. */
+/** The result of a run, as stored in its .json file. */
 export interface RunResult {
   readonly date: string;
   readonly name: string;
   readonly rounds: number;
-  /** 1 for the full amounts. */
+  /** 1 for the full workload. */
   readonly scale: number;
   readonly machine: Machine;
   readonly systems: readonly { readonly name: SystemName; readonly title: string }[];
@@ -57,7 +58,7 @@ function table(
   return [line(header), rule, ...rows.map(line)].join('\n');
 }
 
-/** The system whose figures are divided, and those they are divided by. */
+/** Returns the subject system and the baselines that it is compared with. */
 export function comparison(result: RunResult): { subject: SystemName; bases: RunResult['systems'] } {
   const subject = result.systems.find(({ name }) => name === 'moldau') ?? result.systems.at(-1);
   if (subject === undefined) throw new Error('a run of no systems has nothing to report');

@@ -1,5 +1,6 @@
-// What one wants to know of a cluster: how quickly old and new records are read, whether many partitions cost more than few, what a GB takes in PostgreSQL and
-// the object store where records lie there, and how long a writer waits when the broker that leads dies. A single broker takes part as far as it can.
+// Cluster scenarios: read rates for old and recent records, the cost of many partitions, PostgreSQL and
+// object storage usage per GB, and the write outage when a leader is killed. Single-broker systems run the
+// parts that apply to them.
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from '@moldau/client';
 import { median, type Figure } from './measurement.ts';
@@ -9,11 +10,11 @@ import type { Server, System } from './system.ts';
 
 const RECORD_BYTES = 1_024;
 const RECORDS = 1_000_000;
-/** So few that every system has them in memory, and so quickly read that it is done several times. */
+/** Few enough for every system to cache. Reading them is so fast that it is repeated. */
 const HOT_RECORDS = 20_000;
 const HOT_READS = 5;
 const PARTITIONS = [10, 1_000];
-/** A partition is merged after it has rested for 5 to 10 s, and PostgreSQL tells its counters late. */
+/** A partition is merged after 5 to 10 s without writes, and PostgreSQL updates its counters with a delay. */
 const SETTLED_MS = 12_000;
 const WARMUP_RECORDS = 500;
 
@@ -29,7 +30,7 @@ const scenario = (
     ),
 });
 
-/** Each by itself, as three brokers of Kafka on one core may not get through the last. */
+/** Separate scenarios, because three Kafka brokers on one core may fail the last one. */
 export const clusterScenarios: readonly Scenario[] = [
   scenario('cluster, one partition', async (server, bench, { name }) => {
     const figures = await onePartition(server, bench);
@@ -78,7 +79,10 @@ const rate = (row: string, value: number): Figure => ({
   value,
 });
 
-/** What it costs, with the merging that follows. @param produce resolves to records a second */
+/**
+ * Measures the cost of a write load, including the merges that follow it.
+ * @param produce resolves to records per second
+ */
 async function written(
   server: Server,
   what: string,
@@ -112,7 +116,7 @@ async function written(
   ];
 }
 
-/** Until no more objects are written. */
+/** Waits until no more objects are written. */
 async function untilMerged(server: Server): Promise<void> {
   let before = -1;
   for (
@@ -125,13 +129,13 @@ async function untilMerged(server: Server): Promise<void> {
   }
 }
 
-/** From SIGKILL until the next record is acknowledged, in ms. */
+/** Returns the time from SIGKILL of the leader until the next record is acknowledged, in ms. */
 async function takeOver(server: Server): Promise<number> {
   await using kafka = connect({ brokers: [server.address] });
   const { brokers } = await kafka.admin.cluster.describe();
   const topic = 'led';
   await kafka.admin.topics.create({ topic, partitions: brokers.length, replicationFactor: brokers.length });
-  // The first one is the only controller that the three of Kafka have.
+  // Spare the first broker, which is the only controller of the Kafka cluster.
   const first = Math.min(...brokers.map(({ id }) => id));
   const { partitions } = await kafka.admin.topics.describe(topic);
   const { partition, leader } = partitions.find((each) => each.leader !== first)!;

@@ -1,7 +1,8 @@
-// A compacted topic under a steady load: are producers held up while the log is cleaned behind them, and how small does it get?
+// A compacted topic under steady load. Measures whether compaction delays producers, and the final size of
+// the log.
 //
-// Keys repeat, segments are small and the topic counts as dirty at once, so that every time the cleaner looks (15 s in both systems' defaults)
-// there is something to be done, in the middle of what is measured.
+// Keys repeat, segments are small and the dirty ratio is low. Every cleaner run (every 15 s by default in
+// both systems) therefore has work to do during the measurement.
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -10,15 +11,18 @@ import { withCpu, withDataDir, withServer, type Scenario } from './scenario.ts';
 
 const PACE = { perSecond: 2_000, recordSize: 4_096, keys: 10_000 };
 const CONFIGS = ['cleanup.policy=compact', 'segment.bytes=16777216', 'min.cleanable.dirty.ratio=0.01'];
-/** One request a record is hard on a cold JVM: throughput first compiles the path. */
+/** A cold JVM cannot sustain one request per record, so a throughput run warms it up first. */
 const WARMUP_RECORDS = 300_000;
 const WARMUP_SECONDS = 15;
 const SECONDS = 60;
-/** For the last cleaning, and for what it replaced to be removed (file.delete.delay.ms is a minute, in both). */
+/**
+ * Time for the last compaction and for the deletion of the replaced segments (file.delete.delay.ms is one
+ * minute in both systems).
+ */
 const SETTLE_MS = 90_000;
 const ROW = `librdkafka, ${PACE.perSecond.toLocaleString('en')} records/s of 4 KB, ${PACE.keys.toLocaleString('en')} keys, compacted`;
 
-/** Bytes of the topic's segments below `dir`, wherever the system keeps its partitions. */
+/** Returns the total size of the topic's segments under `dir`, in any directory layout. */
 function topicBytes(dir: string, topic: string): number {
   let bytes = 0;
   for (const entry of readdirSync(dir, { recursive: true, withFileTypes: true })) {

@@ -1,4 +1,5 @@
-// Durable produce at full speed: librdkafka, acks=all, 1 KB, one partition. The load that finds a server's limit.
+// Durable produce at full speed: librdkafka, acks=all, 1 KB records, one partition. This load saturates the
+// server.
 import type { Figure } from './measurement.ts';
 import { memory } from './process-tree.ts';
 import { throughput, withCpu, withDataDir, withServer, type Scenario } from './scenario.ts';

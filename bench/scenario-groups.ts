@@ -1,15 +1,16 @@
-// A consumer group of the new protocol (KIP-848) while ten of its fifty members leave, come and die; and a job queue: a share group (KIP-932) of a thousand workers.
+// Group scenarios: a KIP-848 consumer group in which 10 of 50 members leave, join and crash, and a share
+// group (KIP-932) with 1,000 workers.
 import { MeasuredGroup, startPacer, startWorkers, type Change } from './load-groups.ts';
 import type { Figure } from './measurement.ts';
 import { memory } from './process-tree.ts';
 import { withDataDir, withServer, type Scenario } from './scenario.ts';
 
-/** Of each of five processes. */
+/** Members per process. */
 const MEMBERS = 10;
 const PROCESSES = 5;
 const PARTITIONS = 100;
 const RECORDS_PER_SECOND = 2_000;
-/** A member that died is missed after its session, 45 s. */
+/** A crashed member is detected after the session timeout of 45 s. */
 const STABLE_TIMEOUT_MS = 120_000;
 
 export const groupsScenario: Scenario = {

@@ -1,4 +1,4 @@
-// Produce and consume with the Java client's own load generators: what most people's clients will see.
+// Produce and consume scenarios with the Java client's load generators, which represent most real clients.
 import { produceAmount, SIZES, type RecordSize } from './amounts.ts';
 import type { Figure, Group } from './measurement.ts';
 import { memory } from './process-tree.ts';
@@ -10,7 +10,7 @@ const WARMUP_TOPIC = 'warmup';
 const WARMUP_RECORDS = 400_000;
 const WARMUP_RECORD_BYTES = 1_024;
 
-/** Drives both paths of the server until they run at their lasting speed. */
+/** Warms up the server's produce and fetch paths until they reach a steady speed. */
 async function warmUp(server: Server, bench: Bench): Promise<void> {
   const records = Math.ceil(WARMUP_RECORDS * bench.scale);
   await bench.java.createTopic(server.address, WARMUP_TOPIC, 1);
@@ -60,7 +60,7 @@ function cells(list: readonly Cell[], peak: { group: Group; row: string }) {
     );
 }
 
-/** One scenario a record size, for 1 and 12 partitions. */
+/** One scenario per record size, with 1 and 12 partitions. */
 export const javaScenarios: readonly Scenario[] = SIZES.map((size) => ({
   name: `Java ${size.title}`,
   groups: ['produce', 'consume'],

@@ -1,12 +1,12 @@
-// End-to-end latency at a pace that no system finds hard: 1,000 records a second of 1 KB, one partition, acks=all.
+// End-to-end latency at a low rate: 1,000 records of 1 KB per second, one partition, acks=all.
 import { run } from './child.ts';
 import { withDataDir, withServer, type Scenario } from './scenario.ts';
 
 const PACE = { perSecond: 1_000, recordSize: 1_024 };
 const SECONDS = 20;
 /**
- * One request a record is a load that a cold JVM on one core cannot take: it is warmed up with throughput first, which
- * compiles the path, and then with the pace itself.
+ * A cold JVM on one core cannot sustain one request per record. It is warmed up with a throughput run first,
+ * and then at the measured rate.
  */
 const WARMUP_RECORDS = 500_000;
 const WARMUP_SECONDS = 15;
@@ -24,7 +24,7 @@ export const latencyScenario: Scenario = {
         await bench.java.createTopic(server.address, 'warmup', 1);
         await load.produce(server.address, 'warmup', PACE.recordSize, WARMUP_RECORDS);
         await load.consume(server.address, 'warmup', WARMUP_RECORDS);
-        // Or the kernel writes the warm-up to the disk half a minute later, in the middle of what is measured.
+        // Otherwise the kernel would flush the warm-up data 30 s later, during the measurement.
         await run(['sync'], { timeoutMs: SYNC_TIMEOUT_MS });
         const { endToEnd, acknowledged } = await load.latency(server.address, 'latency', {
           ...PACE,

@@ -1,14 +1,15 @@
-// Start time and idle memory. The data folder has been set up by an earlier start, so that one-time work (Kafka formats
-// its folder with a JVM of its own) does not count: this is what a restart costs.
+// Startup time and idle memory. An earlier start has initialized the data directory, so this measures a
+// restart and excludes one-time work such as Kafka's format step.
 //
-// Moldau is started in three ways: the program of a checkout, as most rows have it; that through `npm start`; and the command as it is installed, whose code is
-// in few files. Finding and linking 700 modules takes half of the first one's time.
+// Moldau is started in three ways: from a checkout (as in most rows), through `npm start`, and as the
+// installed command, which is bundled into a few files. From a checkout, resolving and linking 700 modules
+// takes half of the time.
 import type { Figure } from './measurement.ts';
 import { memory } from './process-tree.ts';
 import { withDataDir, withServer, type Scenario } from './scenario.ts';
 import type { System } from './system.ts';
 
-/** Long enough for what a server puts off until after its start. */
+/** Long enough for work that a server defers until after startup. */
 const SETTLE_MS = 25_000;
 
 export const startScenario: Scenario = {
@@ -19,7 +20,8 @@ export const startScenario: Scenario = {
       await withServer(system, bench.dataDir, () => Promise.resolve());
       const server = await startOf(system, bench.dataDir);
       const figures = figuresOf('server', server);
-      // Kafka's one way stands against each of ours; an older Moldau's would pass for the same way.
+      // Kafka's single result is repeated in each row. An older Moldau's is not, because it would look as if
+      // it had been started that way.
       if (system.name === 'moldau-before') return figures;
       for (const [row, other] of Object.entries(bench.otherStarts))
         figures.push(

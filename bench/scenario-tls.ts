@@ -1,4 +1,4 @@
-// The same records as in the rows of Java with 1 KB, but through TLS by a client that has logged in; and how quickly clients get in at all.
+// The Java 1 KB workload over TLS with SCRAM, and the rate of new authenticated connections.
 import { join } from 'node:path';
 import { produceAmount, SIZES, type RecordSize } from './amounts.ts';
 import { run } from './child.ts';

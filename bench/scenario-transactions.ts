@@ -1,5 +1,5 @@
-// What exactly-once costs: the Java producer without idempotence, with it (its default) and in transactions, and small transactions of
-// librdkafka one after the other.
+// The cost of exactly-once: the Java producer without idempotence, with idempotence (its default) and with
+// transactions, and sequential small transactions with librdkafka.
 import { produceAmount, SIZES } from './amounts.ts';
 import type { Figure } from './measurement.ts';
 import { memory } from './process-tree.ts';
@@ -21,7 +21,7 @@ const JAVA_ROWS: readonly {
   { title: 'transactions of 10 ms', transactionMs: 10 },
 ];
 
-/** Records in a transaction. */
+/** Records per transaction. */
 const SMALL_TRANSACTIONS = [1, 100];
 const SECONDS = 15;
 const WARMUP_SECONDS = 10;

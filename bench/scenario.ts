@@ -1,8 +1,7 @@
-// A scenario: one server, fresh and with an empty data folder, put through a few measurements in a row.
+// A scenario takes a few measurements on a fresh server with an empty data directory.
 //
-// Scenarios are the unit of interleaving. Within a round each scenario is run for one system after the other, so
-// that figures which are compared were taken within minutes of each other, and a machine that gets slower or
-// faster in between does so for all.
+// Within a round, each scenario runs on all systems in sequence. Compared values are therefore taken minutes
+// apart, and a change in machine speed affects all systems alike.
 import { mkdirSync, rmSync } from 'node:fs';
 import type { JavaLoad } from './load-java.ts';
 import type { LibrdkafkaLoad } from './load-librdkafka.ts';
@@ -10,23 +9,23 @@ import type { Figure, Group } from './measurement.ts';
 import { cpuSeconds } from './process-tree.ts';
 import type { Server, SettingsAt, System } from './system.ts';
 
-/** What every scenario is given. */
+/** The context that every scenario receives. */
 export interface Bench {
   readonly java: JavaLoad;
-  /** Absent when it could not be built here; scenarios which need it fail with the reason. */
+  /** Returns the librdkafka load generator. Throws with the reason if it could not be built. */
   readonly librdkafka: () => LibrdkafkaLoad;
-  /** Data folder of the server, emptied before and after each scenario. */
+  /** The server's data directory, which is emptied before and after each scenario. */
   readonly dataDir: string;
-  /** Moldau started in other ways, by the name of the row. */
+  /** Other ways to start Moldau, by row name. */
   readonly otherStarts: Readonly<Record<string, System>>;
-  /** By how much the amounts of a full run are multiplied; 1 in a full run. */
+  /** Multiplier for the workload sizes. 1 in a full run. */
   readonly scale: number;
   readonly wants: (group: Group) => boolean;
 }
 
 export interface Scenario {
   readonly name: string;
-  /** It is run when one of these is wanted. */
+  /** The scenario runs if any of these groups is selected. */
   readonly groups: readonly Group[];
   readonly run: (system: System, bench: Bench) => Promise<Figure[]>;
 }
@@ -34,7 +33,7 @@ export interface Scenario {
 const MEGABYTE = 1e6;
 const GIGABYTE = 1e9;
 
-/** Runs `body` with an empty data folder and removes the folder afterwards, whatever happens. */
+/** Runs `body` with an empty data directory and always removes the directory afterwards. */
 export async function withDataDir<T>(dir: string, body: () => Promise<T>): Promise<T> {
   rmSync(dir, { recursive: true, force: true });
   mkdirSync(dir, { recursive: true });
@@ -45,7 +44,10 @@ export async function withDataDir<T>(dir: string, body: () => Promise<T>): Promi
   }
 }
 
-/** Runs `body` against a server which is stopped afterwards; a server that died explains a load that failed. */
+/**
+ * Starts a server, runs `body` and stops the server. If the server died, that is reported instead of the
+ * load's error.
+ */
 export async function withServer<T>(
   system: System,
   dir: string,
@@ -67,7 +69,7 @@ export async function withServer<T>(
   }
 }
 
-/** Runs a load and returns its result with the CPU seconds that the server used meanwhile. */
+/** Runs a load and returns its result with the server's CPU seconds during the load. */
 export async function withCpu<T>(
   server: Server,
   load: () => Promise<T>,
@@ -78,7 +80,7 @@ export async function withCpu<T>(
   return { result, cpu: cpuSeconds(pids) - before };
 }
 
-/** The figures of moving `records` records of `recordSize` bytes at a rate, for `cpu` seconds of the server's time. */
+/** Derives the throughput and CPU measurements of a load. */
 export function throughput(
   group: Group,
   row: string,
@@ -90,7 +92,7 @@ export function throughput(
     { group, row, metric: 'recordsPerSecond', value: load.recordsPerSecond },
     { group, row, metric: 'megabytesPerSecond', value: bytesPerSecond / MEGABYTE },
     { group, row, metric: 'cpuSecondsPerGb', value: perGb },
-    // Well below 1 means that the load on its one core was the limit, not the server.
+    // A value well below 1 means that the load generator was the bottleneck, not the server.
     { group, row, metric: 'busyCores', value: (perGb * bytesPerSecond) / GIGABYTE },
   ];
 }

@@ -1,5 +1,7 @@
-// `node tools/run.mjs bench/serve-cluster.ts --port P --dir D`: a cluster of three Moldau processes on ports P, P + 1, P + 2, over a PostgreSQL with a synchronous
-// standby and an S3 store of their own. Runs until SIGTERM.
+// `node tools/run.mjs bench/serve-cluster.ts --port P --dir D`
+//
+// Runs three Moldau processes on ports P to P + 2, with a private PostgreSQL (including a synchronous
+// standby) and S3 store, until SIGTERM.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -13,12 +15,12 @@ const BROKERS = 3;
 const { values } = parseArgs({
   options: { port: { type: 'string' }, dir: { type: 'string' }, checkout: { type: 'string' } },
 });
-/** The checkout whose brokers are started. */
+/** The checkout that provides the brokers. */
 const root = values.checkout ?? resolve(import.meta.dirname, '..');
 const services = await Services.start();
 await services.warmUpPostgres();
 const postgres = `postgres://postgres@127.0.0.1:${services.primaryPort}/postgres`;
-// system-moldau.ts reads this file to measure what is stored.
+// `bench/system-moldau.ts` reads this file to measure storage usage.
 const { AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION } = services.credentials;
 const storage: ClusterStorage = {
   postgres,
@@ -30,10 +32,10 @@ const storage: ClusterStorage = {
 writeFileSync(join(values.dir!, STORAGE_FILE), JSON.stringify(storage));
 const processes: ChildProcess[] = [];
 for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => void end());
-// The bench waits for the first port: behind that are all of them.
+// The benchmark waits for the first port, so start that broker last.
 for (let index = BROKERS - 1; index >= 0; index--) await startBroker(index);
 
-/** Resolves when it says that it is ready. */
+/** Resolves when the broker prints READY. */
 async function startBroker(index: number): Promise<void> {
   const { storePort, credentials } = services;
   const place = [

@@ -1,7 +1,6 @@
-// Apache Kafka as a system under test, started by the script that starts it for every other purpose too.
-//
-// Two of them: as shipped, where an acknowledged record is in the page cache and a power cut may take it, and with
-// `log.flush.interval.messages=1`, which gives the guarantee that Moldau gives by default.
+// Apache Kafka as a system under test, in three configurations: with default configs (an acknowledged record
+// may be only in the page cache), with `log.flush.interval.messages=1` (Moldau's default guarantee), and as a
+// cluster.
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { startServer, type System, type SystemName } from './system.ts';
@@ -35,7 +34,7 @@ function system(
         ],
         env: { ...process.env, KAFKA_DIST: home.dist, KAFKA_VERSION },
         timeoutMs: START_TIMEOUT_MS,
-        // The shell that waits for the JVM is the script's, not Kafka's.
+        // Exclude the script's shell, which only waits for the JVM.
         process: (processName) => processName === 'java',
       }),
   };
@@ -51,7 +50,7 @@ export function kafkaFsync(home: KafkaHome): System {
   ]);
 }
 
-/** Three brokers on the same core; a record is acknowledged when two have it on disk. */
+/** Three brokers on one core. A record is acknowledged when at least two have it on disk. */
 export function kafkaCluster(home: KafkaHome): System {
   const settings = [
     'log.flush.interval.messages=1',
@@ -65,7 +64,7 @@ export function kafkaCluster(home: KafkaHome): System {
     ...cluster,
     async start(dir) {
       const server = await cluster.start(dir);
-      // The first broker answers before the others are there; the script says when all do.
+      // The first broker responds before the others are up. The script prints READY when all are.
       for (let waited = 0; !server.tail().includes('READY') && waited < START_TIMEOUT_MS; waited += LOOK_MS)
         await delay(LOOK_MS);
       return server;

@@ -1,4 +1,4 @@
-// Moldau as a system under test: one process, durable (an acknowledged record has been through fdatasync).
+// Moldau as a system under test. Every acknowledged record has been through fdatasync.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { openPostgres } from '@moldau/broker/database/postgres-database.ts';
@@ -11,7 +11,7 @@ import type { BucketOptions } from '@moldau/runtime/node/open-bucket.ts';
 import { buildPackages } from '../tools/build-packages.ts';
 import { startServer, type Stored, type System } from './system.ts';
 
-/** In the data directory of a cluster: its ClusterStorage, as JSON. */
+/** A file in a cluster's data directory that contains its ClusterStorage as JSON. */
 export const STORAGE_FILE = 'storage.json';
 
 export interface ClusterStorage extends Omit<BucketOptions, 'clock' | 'random'> {
@@ -27,7 +27,7 @@ function flags(port: number, dir: string): string[] {
   return ['--listen', `127.0.0.1:${port}`, '--data', dir, '--durability', DURABILITY];
 }
 
-/** Started as `npm start` starts it, without npm in between: the process measured is the server and nothing else. */
+/** Runs the same command as `npm start` but without npm, so that only the server is measured. */
 export function moldau(root: string, nodeFlags: readonly string[] = []): System {
   const program = [join(root, 'tools', 'run.mjs'), 'packages/cli/src/main.ts', 'serve'];
   return {
@@ -48,12 +48,12 @@ export function moldau(root: string, nodeFlags: readonly string[] = []): System 
   };
 }
 
-/** That of another checkout, in which everything is installed. */
+/** The Moldau of another checkout, whose dependencies must be installed. */
 export function moldauBefore(root: string): System {
   return { ...moldau(root), name: 'moldau-before', title: 'Moldau before the change' };
 }
 
-/** Started with `npm start`, as a person would: npm stays, and its memory is counted. */
+/** Starts Moldau with `npm start`. The npm process keeps running, and its memory is included. */
 export function moldauThroughNpm(root: string): System {
   return {
     name: 'moldau',
@@ -67,7 +67,7 @@ export function moldauThroughNpm(root: string): System {
   };
 }
 
-/** The command as it is published, built into `cache`. */
+/** Builds the published CLI package into `cache` and returns the path of its entry point. */
 export async function installedCommand(cache: string): Promise<string> {
   const packages = join(cache, 'installed');
   await buildPackages(packages, ['cli']);
@@ -88,7 +88,10 @@ export async function moldauInstalled(root: string, cache: string): Promise<Syst
   };
 }
 
-/** Three processes of one broker each; PostgreSQL, its standby and the object store run on the same core and are not counted in CPU time and memory. */
+/**
+ * Three single-broker processes. PostgreSQL, its standby and the object store run on the same core, but their
+ * CPU time and memory are not counted.
+ */
 export function moldauCluster(root: string, before?: string): System {
   const program = [join(root, 'tools', 'run.mjs'), 'bench/serve-cluster.ts', '--checkout', before ?? root];
   return {

@@ -1,14 +1,15 @@
-// A system under test: something that speaks Kafka's protocol on one port and can be started and stopped.
+// A system under test: a server that speaks the Kafka protocol on one port and can be started and stopped.
 //
-// What must stay true for a fair comparison: every system runs on the same one core with the same limits, with its data
-// on the same disk in a folder that was empty when its scenario began, and is measured over all of its processes and
-// only its own (not over the script that starts it).
+// Invariants (for a fair comparison):
+// - Every system runs on the same single core with the same limits.
+// - Its data is on the same disk, in a directory that was empty when the scenario started.
+// - Measurements cover all of the server's processes and exclude its start script.
 import { firstAnswer } from './api-probe.ts';
 import { startChild } from './child.ts';
 import { freePort } from './free-port.ts';
 import { processTree } from './process-tree.ts';
 
-/** The core the server is pinned to, and the one the load is pinned to. */
+/** The cores that the server and the load generator are pinned to. */
 export const SERVER_CORE = '0';
 export const LOAD_CORE = '1';
 
@@ -26,41 +27,41 @@ export type SystemName =
 export interface Server {
   /** host:port */
   readonly address: string;
-  /** From the spawn of its command until it answered ApiVersions, in milliseconds. */
+  /** Time from spawn to the first ApiVersions response. */
   readonly startMs: number;
-  /** The processes whose CPU and memory are the server's. */
+  /** Returns the processes whose CPU time and memory are measured. */
   pids(): number[];
-  /** Fails when the server has died, with the end of its output. */
+  /** Throws if the server has exited. The error includes the end of its output. */
   check(): void;
-  /** The end of what the server itself has printed. */
+  /** Returns the end of the server's output. */
   tail(): string;
   stop(): Promise<void>;
-  /** What its records take in PostgreSQL and the object store, if that is where they lie. */
+  /** Returns the usage of PostgreSQL and object storage. Only the cluster engine implements it. */
   stored?(): Promise<Stored>;
 }
 
 export interface Stored {
   readonly rows: number;
-  /** Since the beginning. */
+  /** Total since the cluster was created. */
   readonly objectsWritten: number;
-  /** Likewise: what PostgreSQL has written to its write-ahead log, and so has sent to its standby. */
+  /** Total bytes that PostgreSQL has written to its WAL and sent to its standby. */
   readonly walBytes: number;
-  /** Bytes of the objects that are no longer referenced, and are kept for the deletion grace period. */
+  /** Size of the unreferenced objects that are retained for the deletion grace period. */
   readonly unreferencedBytes: number;
 }
 
 export interface System {
   readonly name: SystemName;
-  /** What a table calls it. */
+  /** The system's name in reports. */
   readonly title: string;
   /**
-   * Starts it on a free port with its data in `dir`, which may hold the data of an earlier run.
-   * @param settings `key=value` each, over its own
+   * Starts the server on a free port. `dir` may contain the data of an earlier run.
+   * @param configs `key=value` configs that override the system's own
    */
   start(dir: string, settings?: SettingsAt): Promise<Server>;
 }
 
-/** Settings that follow from the port. */
+/** Returns configs that depend on the server's port. */
 export type SettingsAt = (port: number) => readonly string[];
 
 export interface ServerCommand {
@@ -68,11 +69,11 @@ export interface ServerCommand {
   readonly env?: NodeJS.ProcessEnv;
   readonly cwd?: string;
   readonly timeoutMs: number;
-  /** Which processes of the tree are the server, by name; all when absent. */
+  /** Selects the server's processes from the tree by name. Default: all. */
   readonly process?: (name: string) => boolean;
 }
 
-/** Starts a server pinned to its core and waits until it answers. */
+/** Starts a server pinned to its core and waits until it responds. */
 export async function startServer(title: string, how: ServerCommand): Promise<Server> {
   const port = await freePort();
   const child = startChild(['taskset', '-c', SERVER_CORE, ...how.command(port)], how);

@@ -1,10 +1,11 @@
-// The table of docs/compatibility.md: which APIs a broker offers in which versions, taken from the answer it gives to clients.
+// Renders the generated tables of the documentation from the code. Each `…_SECTIONS` object maps the section
+// names of one page to their renderers.
 import { apiVersionsAnswer } from '@moldau/broker/handlers/api-versions.ts';
 import { allApis } from '@moldau/broker/handlers/all-apis.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { markdownTable } from './replace-section.ts';
 
-/** By the name of the page's section. */
+/** The supported APIs and versions, taken from the broker's ApiVersions response. */
 export const API_SECTIONS: Readonly<Record<string, () => string>> = {
   apis: () => {
     const apis = allApis();

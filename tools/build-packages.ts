@@ -1,18 +1,21 @@
-// `npm run build:packages [-- FOLDER]`: the packages as they are published: plain JavaScript with types, for stock Node 24.
+// `npm run build:packages [-- DIR]`: builds the published packages, as plain JavaScript with types for
+// Node.js 24.
 //
-//   FOLDER/client.tgz                      what is installed: one file, with all that it needs of ours
-//   FOLDER/client/                         the same, unpacked:
+//   DIR/client.tgz                       the installable package, with its internal dependencies bundled
+//   DIR/client/                          the same, unpacked:
 //     package.json, README.md, LICENSE
-//     LICENSES-OF-OTHERS.txt               of what others wrote and is in it, if anything is
-//     dist/index.js                        looks at Node's version, then loads:
-//       commonjs/*.js                      the code, for `require` and `import`: a process has it once, whoever loads it how
-//     dist/modules/*.js                    the code as ES modules: for bundlers, which cannot take CommonJS apart; it looks at the version too
-//     dist/types/PACKAGE/*.d.ts            see collect-types.ts
+//     LICENSES-OF-OTHERS.txt             licenses of bundled third-party code, if any
+//     dist/index.js                      checks the Node.js version, then loads:
+//       commonjs/*.js                    one copy of the code for both `require` and `import`
+//     dist/modules/*.js                  ES modules for bundlers, which cannot tree-shake CommonJS
+//     dist/types/PACKAGE/*.d.ts          see collect-types.ts
 //
-// The command has its code in dist/ alone. Without FOLDER: .cache/packages. What is there is replaced. Here, in the repository, everything runs from the
-// sources, with no build.
+// The CLI has only ES modules, directly in dist/. DIR defaults to .cache/packages, and its contents are
+// replaced. Inside the repository, everything runs from source without a build.
 //
-// Must stay true: a package of ours needs no other one installed, and nothing that only tests need goes in.
+// Invariants:
+// - A published package does not depend on any other @moldau package.
+// - Test-only code is never included.
 import { spawnSync } from 'node:child_process';
 import {
   chmodSync,
@@ -45,7 +48,7 @@ const DESCRIPTIONS = {
 
 type Published = keyof typeof DESCRIPTIONS;
 
-/** What is published. The other folders of `packages` are parts of these. */
+/** The published packages. The other directories in `packages` are bundled into these. */
 export const PUBLISHED = Object.keys(DESCRIPTIONS) as readonly Published[];
 
 const NODE_NEEDED = 24;
@@ -58,7 +61,7 @@ interface PackageJson {
   readonly engines: object;
 }
 
-/** Builds packages into folders of their names below `target`. */
+/** Builds each package into `target`/NAME. */
 export async function buildPackages(
   target: string,
   wanted: readonly Published[] = PUBLISHED,
@@ -87,7 +90,10 @@ export async function buildPackages(
 
 const json = (value: unknown): string => `${JSON.stringify(value, undefined, 2)}\n`;
 
-/** Of all at once: the packages import each other's sources, and tsc writes nothing for those that it was not given. */
+/**
+ * Emits the declarations of all packages in one run. They import each other's sources, and tsc emits only for
+ * included files.
+ */
 function emitTypes(emitted: string): void {
   const config = join(emitted, 'tsconfig.json');
   const packages = join(root, 'packages');
@@ -95,7 +101,7 @@ function emitTypes(emitted: string): void {
     extends: join(root, 'tsconfig.json'),
     compilerOptions: {
       noEmit: false,
-      // `npm run check` has done that; it would take most of the time.
+      // `npm run check` does the type checking, which would take most of the time here.
       noCheck: true,
       declaration: true,
       emitDeclarationOnly: true,
@@ -114,7 +120,7 @@ function emitTypes(emitted: string): void {
   if (status !== 0) throw new Error(`the packages do not compile:\n${stdout}`);
 }
 
-/** Builds a library; gives the fields of its package.json. */
+/** Builds a library and returns the fields for its package.json. */
 async function libraryIn(
   name: string,
   described: PackageJson,
@@ -133,7 +139,8 @@ async function libraryIn(
     join(dist, 'index.js'),
     `'use strict';\n${look}module.exports = require('./commonjs/index.js');\n`,
   );
-  // A bundle is made on one machine and run on another. A module of its own: what is imported runs before who imports it.
+  // A user's bundle may run on another machine, so it needs the version check too. The check is a separate
+  // module, because imports run before the importing file.
   writeFileSync(join(modules, 'node-version.js'), look);
   const index = join(modules, 'index.js');
   writeFileSync(index, `import './node-version.js';\n${readFileSync(index, 'utf8')}`);
@@ -152,13 +159,13 @@ async function libraryIn(
   };
 }
 
-/** @param inputs files whose code is in the package */
+/** @param inputs the source files bundled into the package */
 function writeLicences(folder: string, inputs: readonly string[]): void {
   const licences = licencesOf(root, inputs);
   if (licences !== '') writeFileSync(join(folder, 'LICENSES-OF-OTHERS.txt'), licences);
 }
 
-/** Runs in any Node: nothing else is read before it has looked. */
+/** Returns code that checks the Node.js version. It runs on any version, before anything else loads. */
 function lookAtNode(name: string): string {
   return `if (Number.parseInt(process.versions.node, 10) < ${NODE_NEEDED})
   throw new Error(
@@ -167,10 +174,13 @@ function lookAtNode(name: string): string {
 `;
 }
 
-/** Of others, and loaded by each start of a broker: the many small files of these would take longer than our own code. */
+/**
+ * Third-party packages that every broker loads at startup. They are bundled, because loading their many small
+ * files would take longer than Moldau's own code.
+ */
 const PUT_INTO_COMMAND: ReadonlySet<string> = new Set(['commander', 'pino', 're2js']);
 
-/** Builds the command; gives the fields of its package.json. */
+/** Builds the CLI and returns the fields for its package.json. */
 async function commandIn(folder: string): Promise<object> {
   const dist = join(folder, 'dist');
   const { own, inherited, optional } = dependenciesOfOthers(root, 'cli');
@@ -192,7 +202,7 @@ async function commandIn(folder: string): Promise<object> {
   };
 }
 
-/** Makes FOLDER/NAME.tgz of each FOLDER/NAME; gives their paths. */
+/** Packs each DIR/NAME into DIR/NAME.tgz and returns the paths. */
 export function packPackages(target: string, names: readonly string[]): readonly string[] {
   const windows = process.platform === 'win32';
   const args = ['pack', '--silent', ...names.map((name) => `./${name}`)];
@@ -202,7 +212,7 @@ export function packPackages(target: string, names: readonly string[]): readonly
     shell: windows,
   });
   if (status !== 0) throw new Error(`npm pack failed: ${stderr}`);
-  // npm's names have the version; one without it can stand in the documentation.
+  // Drop the version from npm's file names, so that the documentation can refer to them.
   const packed = stdout.trim().split(/\s+/);
   return names.map((name, index) => {
     const tarball = join(target, `${name}.tgz`);

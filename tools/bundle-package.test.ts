@@ -17,7 +17,7 @@ before(async () => {
 
 after(() => rmSync(folder, { recursive: true, force: true }));
 
-/** What a file imports before it runs. */
+/** Returns the static imports of a bundled file. */
 const importsOf = (file: string): string[] =>
   [
     ...readFileSync(join(folder, file), 'utf8').matchAll(
@@ -57,7 +57,7 @@ test('a broker with its own disk loads nothing that only a cluster needs', () =>
   assert.ok(files < 70, `a start looks for ${files} files, each of which takes time`);
 });
 
-/** All that Node has read once the file was imported that has `text` in it. */
+/** Returns everything that Node.js loads when it imports the chunk that matches `text`. */
 function loadedWith(
   start: string,
   text: RegExp,

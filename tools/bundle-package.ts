@@ -1,22 +1,24 @@
-// A package in few files in place of hundreds. What Node spends on finding and linking modules is most of what a short command takes, and of what a
-// program that sends one record has in memory.
+// Bundles a package into a few files instead of hundreds. Resolving and linking modules dominates the run
+// time of a short command and the memory of a small program.
 //
-//   packages/NAME/src/ENTRY.ts, and all that it needs of our packages --esbuild--> FOLDER/ENTRY.js, and a file for each part that several entries
-//                                                                                  share or that is loaded when it is asked for
+//   packages/NAME/src/ENTRY.ts and its @moldau imports --esbuild--> DIR/ENTRY.js, plus shared and lazy chunks
 //
-// A library is there twice, as ES modules for bundlers and as CommonJS for Node (`build-packages.ts` says why).
+// A library is emitted twice: as ES modules for bundlers and as CommonJS for Node.js (see
+// `build-packages.ts`).
 //
-// Must stay true: our own packages are in it once, and it needs none of them installed. What is left outside is what package.json names.
-// The command's `main.js` imports nothing but node: modules before it has looked at Node's version.
+// Invariants:
+// - Each @moldau package is bundled once and need not be installed. Only the dependencies in package.json
+//   stay external.
+// - The CLI's `main.js` imports only node: modules before it checks the Node.js version.
 
 import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build as esbuild, transformSync, type Plugin } from 'esbuild';
 
 /**
- * Writes the bundle of `entries` (paths below the package's sources, without ending) into `folder`, as ES modules.
- * @param external packages that stay outside
- * @returns the files below the root whose code is in it
+ * Bundles `entries` (paths under src/, without extension) into `directory` as ES modules.
+ * @param external packages that are not bundled
+ * @returns the bundled source files, relative to `root`
  */
 export async function bundlePackage(
   root: string,
@@ -35,9 +37,9 @@ export async function bundlePackage(
     splitting: true,
     format: 'esm',
     platform: 'node',
-    // Bundlers that read it do not all know the syntax of Node 24.
+    // Not all bundlers support the syntax of Node.js 24.
     target: 'node22',
-    // Functions keep what they are called, and the files can be read: traces of users must tell something.
+    // Keep function names and readable code, so that users' stack traces are useful.
     minify: false,
     legalComments: 'none',
     external: [...external],
@@ -49,9 +51,9 @@ export async function bundlePackage(
 }
 
 /**
- * CommonJS of others that is put into ES modules calls `require('node:fs')`, and there is no `require` in those: esbuild leaves a function that throws.
- * They get Node's modules from `process` instead, which works in whatever a user's bundler makes of it. So does who imports `process` itself: Node
- * would make all that hangs on it, for 10 ms.
+ * Bundled CommonJS dependencies call `require('node:fs')`, but ES modules have no `require`, and esbuild's
+ * stub throws. This plugin uses `process.getBuiltinModule` instead, which also survives a user's bundler. It
+ * does the same for `node:process`, whose import evaluates all lazy properties and takes 10 ms.
  */
 const builtinsOfCommonJs: Plugin = {
   name: 'builtins-of-commonjs',
@@ -68,8 +70,9 @@ const builtinsOfCommonJs: Plugin = {
 };
 
 /**
- * The broker has the code of all messages, and commands that of a few each. A file for each that they share would be a hundred files, which take a third of
- * the time of the broker's start and a tenth of its memory. So it gets them once more, in one file with itself.
+ * The broker uses all message codecs, and each command uses a few. Sharing them would create a hundred
+ * chunks, which would cost a third of the broker's startup time and a tenth of its memory. The broker
+ * therefore gets its own copy, in its own chunk.
  */
 const messagesOfBroker: Plugin = {
   name: 'messages-of-broker',
@@ -83,7 +86,7 @@ const messagesOfBroker: Plugin = {
 };
 const BROKER = /packages[\\/]broker[\\/]src[\\/]/;
 
-/** The same files as CommonJS. Nothing in them needs a loader of ES modules: Jest has none. */
+/** Converts the modules to CommonJS. The output needs no ES module loader, which Jest lacks. */
 export function writeCommonJs(modules: string, folder: string): void {
   mkdirSync(folder, { recursive: true });
   for (const file of globSync('*.js', { cwd: modules })) {

@@ -1,5 +1,5 @@
-// `npm run check`: everything that can be said about the sources without running them. Prints one line a check, and
-// what a failed one said; exits 1 if any failed.
+// `npm run check`: runs all static checks. Prints one line per check and the output of failed ones. Exits
+// with 1 if any check fails.
 import { spawnSync } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -13,7 +13,10 @@ interface Check {
   readonly run: () => string | undefined;
 }
 
-/** Runs a program; undefined when it went well, else what it printed. */
+/**
+ * Returns a check that runs a program. The check yields undefined on success, or the program's output on
+ * failure.
+ */
 function program(command: string, ...args: string[]): () => string | undefined {
   return () => {
     const result = spawnSync(command, args, { cwd: root, encoding: 'utf8', maxBuffer: 64 << 20 });

@@ -1,21 +1,29 @@
-// The types of a package, in the package: those of ours that it needs are copied into it, so that it needs none of them installed.
+// Collects a package's type declarations. Those it needs from other @moldau packages are copied in, so that
+// they need not be installed.
 //
-//   emitted/client/src/index.d.ts        --> FOLDER/client/index.d.ts        import … from '../protocol/generated/errors.js'
-//   emitted/protocol/src/generated/*.d.ts --> FOLDER/protocol/generated/*.d.ts, those that are imported, and what these import
+//   emitted/client/src/index.d.ts           --> DIR/client/index.d.ts, with rewritten imports
+//   emitted/protocol/src/generated/*.d.ts   --> DIR/protocol/generated/*.d.ts, if imported transitively
 //
-// Must stay true: of others only what package.json names is imported. A stranger's compiler reads these files too, without `skipLibCheck`, and with
-// no `types` in its settings: since TypeScript 6 it then knows nothing of Node, unless what it reads asks for it.
+// Invariant: the declarations import only third-party packages listed in package.json. A user's compiler may
+// check them without `skipLibCheck` and without a `types` option. Since TypeScript 6, Node's types then
+// require an explicit reference.
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
 
 const OURS = '@moldau/';
-/** `import … from '…'`, `} from '…'`, `import '…'` and `import('…')`; not what comments show. */
+/**
+ * Matches `import … from '…'`, `} from '…'`, `import '…'` and `import('…')`, but not import statements in
+ * comments.
+ */
 const SPECIFIERS = /(^(?:import|export|\})[^'"\n]* from ['"]|^import ['"]|\bimport\(['"])([^'"\n]+)(['"])/gm;
 
 const NODE = '/// <reference types="node" />\n';
 
-/** Copies what `packages/NAME/src/index` needs; `known`: packages of others that may be named. */
+/**
+ * Copies the declarations reachable from `packages/NAME/src/index`. @param allowed third-party packages that
+ * may be imported
+ */
 export function collectTypes(emitted: string, name: string, folder: string, known: readonly string[]): void {
   const entry = `${name}/index`;
   const waiting = [entry];
@@ -50,7 +58,7 @@ function sourcePath(path: string): string {
   return `${path.slice(0, slash)}/src${path.slice(slash)}.d.ts`;
 }
 
-/** What a file imports of ours, as PACKAGE/PATH without ending; undefined: it is of others. */
+/** Resolves an import to PACKAGE/PATH without extension. Returns undefined for a third-party import. */
 function targetOf(from: string, specifier: string): string | undefined {
   const path = specifier.replace(/\.(?:ts|js)$/, '');
   if (path.startsWith('.')) return posix.join(posix.dirname(from), path);

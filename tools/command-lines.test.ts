@@ -77,7 +77,7 @@ test('docs/command.md has every recording, and its table every command', () => {
       .find((text) => text.startsWith('|') && text.split('|')[1]!.includes(`\`${name}\``));
     assert.ok(row !== undefined, `the table has no row for ${name}`);
     const leaves = 'commands' in entry ? Object.keys(entry.commands) : [];
-    // One row for quotas, acls and users: what they take is on a page of its own.
+    // A row for several commands links to a separate page instead of listing subcommands.
     if (row.split('|')[1]!.includes(',')) continue;
     for (const leaf of leaves) assert.ok(row.includes(`\`${leaf}\``), `the row of ${name} lacks ${leaf}`);
   }

@@ -1,8 +1,9 @@
-// The lines of documentation that type `moldau`, and what is wrong with them: a command, an option or a choice that the program does not have.
+// Finds the `moldau` command lines in the documentation and checks their commands, options and choices
+// against the CLI.
 //
-//   ```console and ```sh blocks, `moldau …` in the text ──> lines ──(split at | ; && <( )──> words ──> the command's parser
+//   console and sh code blocks, inline code ──> lines ──(split at | ; && <( )──> words ──> the CLI's parser
 //
-// Must stay true: nothing is run. Words in capitals (COMMAND, FILE) stand for anything.
+// No command is executed. Upper-case words (COMMAND, FILE) are placeholders.
 
 import type { Command, Option } from 'commander';
 
@@ -13,7 +14,7 @@ export interface CommandLine {
 
 const BLOCK = /^```(console|sh|bash)?\s*$/;
 
-/** Every `moldau …` of a page. In console blocks only what is typed (`$ …`) counts. */
+/** Returns every `moldau …` command of a page. In console blocks, only `$ …` lines are commands. */
 export function commandLines(markdown: string): readonly CommandLine[] {
   const found: CommandLine[] = [];
   let block: string | undefined;
@@ -37,7 +38,7 @@ export function commandLines(markdown: string): readonly CommandLine[] {
   return found;
 }
 
-/** The words behind `moldau` of every command in a line of shell. */
+/** Returns the arguments of each `moldau` command in a shell line. */
 function commandsOf(line: string): readonly (readonly string[])[] {
   const tokens =
     line.match(/'[^']*'|"[^"]*"|&&|\|\|?|;|<\(|\)|#.*$|(?:[^\s'"|;()<>#]|(?<=\S)#|'[^']*'|"[^"]*")+|[<>]/g) ??
@@ -54,7 +55,7 @@ function commandsOf(line: string): readonly (readonly string[])[] {
   });
 }
 
-/** What is wrong with the words behind `moldau`; undefined: nothing. */
+/** Returns an error message if the arguments are invalid, otherwise undefined. */
 export function problemOf(program: Command, words: readonly string[]): string | undefined {
   let command = program;
   let at = 0;

@@ -1,10 +1,10 @@
-// The table in docs/compatibility.md of the Apache Kafka tests that Moldau does not pass.
+// The table in docs/reference/compatibility.md of the Apache Kafka tests that Moldau does not pass.
 import { DIFFERENCES } from '../test/conformance/differences.ts';
 import { shortName } from '../test/conformance/outcome.ts';
 import { readTests, SUITES } from '../test/conformance/suites.ts';
 import { markdownTable } from './replace-section.ts';
 
-/** By the name of the page's section. */
+/** Keyed by section name. */
 export const CONFORMANCE_SECTIONS: Readonly<Record<string, () => string>> = {
   conformance: () => {
     const different = new Set(DIFFERENCES.map(({ test }) => test));

@@ -1,4 +1,4 @@
-// The settings of connectors as tables, for docs/connect/.
+// The connector config tables and the REST API differences for the Connect documentation.
 import { CONVERTERS } from '@moldau/connect/converters/known-converters.ts';
 import { REGISTRY_SETTINGS } from '@moldau/connect/converters/registry/registry-converters.ts';
 import { CONNECTORS } from '@moldau/connect/known-connectors.ts';
@@ -28,7 +28,7 @@ function defaultOf(setting: Setting): string {
   if (value === undefined) return setting.optional ? '' : '**needed**';
   const text = Array.isArray(value) ? value.join(',') : `${value as string | number | boolean}`;
   if (text === '') return '';
-  // Of this machine.
+  // The actual default is a path on this machine.
   return text.endsWith('/moldau-connect')
     ? 'one for temporary files'
     : `\`${text.replaceAll('\n', String.raw`\n`)}\``;
@@ -36,7 +36,7 @@ function defaultOf(setting: Setting): string {
 
 const capital = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
 
-/** What has few settings: several in one table. */
+/** Renders several components with few configs in one table. */
 function tableOf(
   all: readonly { readonly name: string; readonly doc: string; readonly settings: Settings }[],
 ): string {

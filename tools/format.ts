@@ -1,4 +1,4 @@
-// `npm run format`: writes every file the way the formatter wants it.
+// `npm run format`: formats all files in place.
 import { spawnSync } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';

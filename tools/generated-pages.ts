@@ -1,5 +1,5 @@
-// Writes the sections of the documents that follow from the code (part of `npm run gen`). With --check nothing is written: exit status 1
-// if a page is out of date.
+// Regenerates the documentation sections that are derived from the code (part of `npm run gen`). With
+// --check, it writes nothing and exits with 1 if a page is out of date.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';

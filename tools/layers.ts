@@ -1,12 +1,12 @@
-// The layering check: every import goes downwards. Packages and, inside the broker, modules (folders) are listed here in one
-// place; an import that is not allowed by this table fails `npm run check` with the file and the reason.
+// The layering check. This file lists the packages and, for the broker and the client, their modules
+// (directories) from top to bottom. An import that goes upwards fails `npm run check`.
 import { globSync, readFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 
-/** What each package may import. */
+/** The packages that each package may import. */
 const packages: Record<string, readonly string[]> = {
   protocol: [],
   runtime: [],
@@ -20,36 +20,39 @@ const packages: Record<string, readonly string[]> = {
   cli: ['broker', 'client', 'connect', 'primitives', 'protocol', 'runtime', 'testing'],
 };
 
-/** What its tests may import besides: a real broker in memory, and a database for them. */
+/** Additional packages that tests may import, for an in-memory broker and a test database. */
 const packagesInTests: Record<string, readonly string[]> = { connect: ['testing', 'broker'] };
 
-/** The broker's modules, top first: a module may import those below it in this list, and itself. */
+/** The broker's modules, top first. A module may import itself and the modules below it. */
 const brokerModules = [
-  'dump', // and `repair`, `migrate`, `adopt`: tools beside the broker that know all of its files
-  'status', // of a cluster
-  'recovery', // of a cluster: takeover and verify
+  'dump', // like `repair`, `migrate` and `adopt`, an offline tool that may use all of the broker
+  'status', // cluster status
+  'recovery', // cluster takeover and verify
   'repair',
   'migrate',
   'adopt',
-  'broker', // broker.ts and the other files at the top: they put everything together
+  'broker', // broker.ts and the other top-level files, which wire everything together
   'server',
   'handlers',
-  'share', // share groups: who works on which records
+  'share', // share partitions and sessions
   'coordinator',
-  'peers', // requests from broker to broker
+  'peers', // broker-to-broker requests
   'partition',
   'metadata',
   'security',
   'settings',
-  'image', // the metadata as data: everyone reads it, the settings too
+  'image', // the metadata image, which all higher layers read
   'log',
   'database', // PostgreSQL, for the cluster engine
-  'time', // the clocks that deletion may trust
+  'time', // the clocks that deletion relies on
   'telemetry',
-  'fairness', // how the event loop and the memory are shared between clients
+  'fairness', // cooperative scheduling and memory budgets
 ];
 
-/** The client's modules, top first, by the same rule. `client` are the files at its top, but for those named here. */
+/**
+ * The client's modules, top first, with the same rule. `client` stands for the top-level files that are not
+ * listed separately.
+ */
 const clientModules = [
   'client',
   'exactly-once',
@@ -67,7 +70,10 @@ const clientModules = [
   'errors',
 ];
 
-/** Who may import node: modules beside the runtime: protocol only where it compresses (a browser build replaces those). */
+/**
+ * Packages that must not import node: modules. The protocol's compression code is exempt, because a browser
+ * build replaces it.
+ */
 const noNodeImports = ['protocol'];
 
 function importsOf(text: string): string[] {
@@ -76,7 +82,7 @@ function importsOf(text: string): string[] {
   return [...found, ...dynamic].map((match) => match[1] ?? '');
 }
 
-/** The packages that have layers inside, and how the module of a file is named. */
+/** The packages with internal layers, and how to map a file to its module. */
 const layered: Record<string, { modules: readonly string[]; moduleOf: (path: string) => string }> = {
   broker: {
     modules: brokerModules,
@@ -94,7 +100,7 @@ function folderOf(path: string): string | undefined {
   return slash < 0 ? undefined : path.slice(0, slash);
 }
 
-/** Every import that breaks a rule, as `file: why`. */
+/** Returns every import that violates a rule, as `file: reason`. */
 export function layerProblems(): string[] {
   const problems: string[] = [];
   for (const file of globSync('packages/*/src/**/*.ts', { cwd: root })) {

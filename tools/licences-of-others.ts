@@ -1,9 +1,9 @@
-// The licences of what others wrote and is put into a package of ours: they want to go with it.
+// Collects the licenses of bundled third-party code, which must be distributed with it.
 
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** `inputs`: files below the root. Empty when all are ours. */
+/** Returns '' if no third-party code is bundled. @param inputs the bundled files, relative to `root` */
 export function licencesOf(root: string, inputs: readonly string[]): string {
   const packages = new Set(
     inputs.flatMap((file) => /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(file)?.[0] ?? []),

@@ -1,10 +1,11 @@
-// Checks the relative links of Markdown pages: the file is there, and so is the heading, if one is named.
+// Consistency checks for the documentation, run by tests: relative links, mentioned source files, log
+// messages and `moldau` command lines.
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 
 const OUTSIDE = /^[a-z][a-z0-9+.-]*:/i;
 
-/** Each broken link of the pages (paths relative to `root`), as `page: link: why`. */
+/** Returns each broken link as `page: link: reason`. `pages` are relative to `root`. */
 export function brokenLinks(root: string, pages: readonly string[]): string[] {
   const problems: string[] = [];
   for (const page of pages) {
@@ -27,7 +28,7 @@ function linkProblem(root: string, page: string, link: string): string | undefin
     : 'there is no such heading';
 }
 
-/** Without code: examples are no links, and a `#` there is no heading. */
+/** Removes code blocks and masks inline code, which contain neither links nor headings. */
 function prose(page: string): string {
   return page
     .replaceAll(/^(`{3,}|~{3,})[\s\S]*?^\1/gm, '')
@@ -41,7 +42,7 @@ function linksOf(page: string): string[] {
   return [...inline, ...defined].map((match) => match[1] ?? '').filter((link) => link !== '');
 }
 
-/** The names that a page's headings have in links, as GitHub makes them. */
+/** Returns the anchors that GitHub generates for a page's headings. */
 function headingsOf(page: string): ReadonlySet<string> {
   const withoutFences = page.replaceAll(/^(`{3,}|~{3,})[\s\S]*?^\1/gm, '');
   const seen = new Map<string, number>();

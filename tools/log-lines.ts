@@ -1,8 +1,8 @@
-// Finds what the broker writes to its log as warnings and errors, so that a test can ask whether the documents explain each line.
+// Finds the broker's warning and error log messages, so that a test can check that each one is documented.
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** A message and the file that writes it. Of a template only the longest fixed part. */
+/** A log message and its source file. For a template literal, `message` is the longest constant part. */
 export interface LogLine {
   readonly file: string;
   readonly message: string;
@@ -29,7 +29,7 @@ function isComment(text: string, at: number): boolean {
   return /^\s*(?:\/\/|\/?\*)/.test(text.slice(text.lastIndexOf('\n', at) + 1, at));
 }
 
-/** The source text up to the parenthesis that ends the call. */
+/** Returns the source text up to the call's closing parenthesis. */
 function argumentsFrom(text: string, begin: number): string {
   let depth = 1;
   let at = begin;

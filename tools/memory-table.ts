@@ -1,4 +1,4 @@
-// The table in docs/operations.md of what the process takes on machines of several sizes.
+// The documentation table of the process's memory use on machines of several sizes.
 import { memorySum, suitableMemory } from '@moldau/broker/fairness/memory-plan.ts';
 import { brokerSettingsFrom } from '@moldau/broker/settings/broker-settings.ts';
 import { markdownTable } from './replace-section.ts';
@@ -7,14 +7,14 @@ const MB = 1024 * 1024;
 const MACHINES = [512, 1024, 2048, 4096];
 const megabytes = (bytes: number): string => `${Math.ceil(bytes / MB).toLocaleString('en')} MB`;
 
-/** By the name of the page's section. */
+/** Keyed by section name. */
 export const MEMORY_SECTIONS: Readonly<Record<string, () => string>> = {
   'memory of the process': () => {
     const { settings } = brokerSettingsFrom('', []);
     return markdownTable(
       ['machine or container', '`moldau.memory.max.bytes`', 'the process takes at most'],
       MACHINES.map((machine, i) => {
-        // Node's heap is a quarter of the machine unless it is told otherwise.
+        // By default, Node.js limits the heap to a quarter of the machine's memory.
         const memoryMaxBytes = suitableMemory(machine * MB, (machine * MB) / 4);
         const more = i === MACHINES.length - 1 ? ' and more' : '';
         const sum = memorySum({ ...settings, memoryMaxBytes });

@@ -1,13 +1,13 @@
-// Checks the source files that documents name without linking them (`partition/find-offset.ts`): a file with that path, or with a path
-// that ends so, has to be there. What moves or is renamed is then mended in the documents too.
+// Checks the source files that the documentation mentions without a link. A file whose path ends with the
+// mentioned name must exist, so that moves and renames are reflected in the documentation.
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 const NAMED = /(?<![\w./@*-])(?:[\w-]+\/)*[\w.-]+\.(?:ts|mjs)\b(?!\.)/g;
-/** Stand-ins in instructions, and what the reader is told to write: `x.test.ts`, `NAME.ts`, `hello.mjs`. */
+/** Placeholders and files that the reader creates: `x.test.ts`, `NAME.ts`, `hello.mjs`. */
 const STAND_IN = /(?:^|\/)(?:x|hello|[A-Z]+)(?:\.test)?\.\w+$/;
 
-/** Each name that leads nowhere, as `page: name`. */
+/** Returns each mentioned file that does not exist, as `page: name`. */
 export function missingFiles(root: string, pages: readonly string[]): string[] {
   const files = globSync('{packages,tools,bench,test}/**/*.{ts,mjs}', {
     cwd: root,

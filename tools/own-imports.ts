@@ -1,16 +1,18 @@
-// Imports between our own sources are found without asking the disk. Node looks for a package.json, a file and a real path behind each of them, thousands in
-// all, which is half of what a start of the broker takes.
+// Resolves imports between Moldau's own sources without file system calls. Node.js would look up a
+// package.json, a file and a real path for each of thousands of imports, which is half of the broker's
+// startup time.
 //
 //   ./x.ts, in packages/a/src/b/        packages/a/src/b/x.ts
-//   @moldau/a/b/x.ts                    packages/a/src/b/x.ts, as the package's `exports` have it
+//   @moldau/a/b/x.ts                    packages/a/src/b/x.ts, matching the package's `exports`
 //
-// Everything else is left to Node. It holds for all that a process loads after this file.
+// All other imports are left to Node.js. The hook applies to everything that the process loads after this
+// file.
 import { registerHooks } from 'node:module';
 
 const PACKAGES = new URL('../packages/', import.meta.url).href;
 const SCOPE = '@moldau/';
 
-/** The URL of a source of ours that another one imports; undefined for anything else. */
+/** Returns the URL of an imported Moldau source file, or undefined for any other import. */
 export function ownImport(specifier: string, importer: string | undefined): string | undefined {
   if (!specifier.endsWith('.ts')) return undefined;
   if (specifier.startsWith('.')) return new URL(specifier, importer).href;

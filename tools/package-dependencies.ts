@@ -1,18 +1,18 @@
-// What our packages need from others, as their package.json files say it: by themselves, and by way of our packages, which are never installed but put
-// into those that are published.
+// Finds a package's third-party dependencies and their licenses. That includes the dependencies of the
+// @moldau packages it uses, which are bundled instead of installed.
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** Names to versions. */
+/** Maps package names to versions. */
 export type Versions = Readonly<Record<string, string>>;
 
 export interface DependenciesOfOthers {
-  /** Of the package itself. */
+  /** Direct dependencies. */
   readonly own: Versions;
-  /** Of our packages that it needs. */
+  /** Dependencies of the @moldau packages that it uses. */
   readonly inherited: Versions;
-  /** Of it and of those: it works without them. */
+  /** Optional dependencies, both direct and inherited. */
   readonly optional: Versions;
 }
 
@@ -23,7 +23,7 @@ interface PackageJson {
 
 const OURS = '@moldau/';
 
-/** `name`: a folder below `packages`. */
+/** @param name a directory in `packages` */
 export function dependenciesOfOthers(root: string, name: string): DependenciesOfOthers {
   const { dependencies = {}, optionalDependencies = {} } = JSON.parse(
     readFileSync(join(root, 'packages', name, 'package.json'), 'utf8'),

@@ -1,9 +1,9 @@
-// Records what `moldau` shows on a terminal of 100 columns, from real output against a broker of ours, into docs/command.md:
+// Records real `moldau` output, against a local broker on a 100-column terminal, into docs/reference/cli.md:
 //
 //   node tools/record-command.ts
 //
-// Needs `script` of util-linux for the terminal. Names and times differ from run to run, so what is checked (command-lines.test.ts) is that
-// the page shows these recordings, and that their commands and options exist.
+// It requires `script` from util-linux. Ids and times differ between runs, so command-lines.test.ts checks
+// only that the page has these recordings and that their command lines are valid.
 
 import { execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -19,11 +19,11 @@ const PAGE = join(root, 'docs/command.md');
 const COLUMNS = 100;
 
 const ESCAPE = '\u001b';
-/** Begins a screen anew. */
+/** Matches the sequences that clear the screen. */
 const SCREEN = new RegExp(String.raw`${ESCAPE}\[H${ESCAPE}\[J|${ESCAPE}\[2J${ESCAPE}\[H`);
-/** A line that was drawn over. */
+/** Matches a line that was overwritten. */
 const OVERDRAWN = new RegExp(String.raw`[^\n]*\r${ESCAPE}\[2K`, 'g');
-/** All other control sequences. */
+/** Matches all other control sequences. */
 const CONTROL = new RegExp(String.raw`${ESCAPE}\[[0-9;?]*[A-Za-z]`, 'g');
 
 const folder = mkdtempSync(join(tmpdir(), 'moldau-record-'));
@@ -44,12 +44,15 @@ writeFileSync(
   join(folder, 'topics.yaml'),
   'topics:\n  orders: { partitions: 3, configs: { retention.ms: 604800000 } }\n  customers: { partitions: 3, configs: { cleanup.policy: compact } }\n',
 );
-// Users type `moldau`; the shell of the recording finds it by that name.
+// Put a `moldau` wrapper on the PATH, so that the recording shows what users type.
 writeFileSync(join(folder, 'moldau'), `#!/bin/sh\nexec "${process.execPath}" "${MAIN}" "$@"\n`, {
   mode: 0o755,
 });
 
-/** What the terminal shows when this is typed; of a screen that is drawn over, what it shows last. */
+/**
+ * Runs a shell line and returns the terminal output. If the screen is redrawn, only its final state is
+ * returned.
+ */
 function shown(line: string): string {
   const typed = `stty cols ${COLUMNS} rows 40; ${line}`;
   const output = execFileSync('script', ['-qefc', typed, '/dev/null'], {
@@ -82,7 +85,7 @@ try {
   rmSync(folder, { recursive: true, force: true });
 }
 
-/** A command that fails shows its failure. */
+/** Like record(), but a failing command does not throw, so that its error is recorded. */
 function quietly(line: string): string {
   return shown(`${line} || true`).replace(' || true', '');
 }

@@ -1,4 +1,4 @@
-// What is typed in the recordings of docs/command.md, by their names there. record-command.ts makes them.
+// The command lines of each recording in docs/reference/cli.md. record-command.ts runs them.
 
 export const RECORDINGS: Readonly<Record<string, readonly string[]>> = {
   topics: [

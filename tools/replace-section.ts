@@ -1,10 +1,10 @@
-// Sections of a Markdown page that a program writes, between two comments that readers do not see:
+// Generated sections of a Markdown page, delimited by two HTML comments:
 //
 //   <!-- generated: NAME -->
 //   ...
 //   <!-- end of generated: NAME -->
 
-/** The page with the section's content replaced. @throws Error when the page has no such section */
+/** Returns the page with the section's content replaced. @throws Error if the page has no such section */
 export function replaceSection(page: string, name: string, content: string): string {
   const begin = `<!-- generated: ${name} -->\n`;
   const end = `<!-- end of generated: ${name} -->`;
@@ -14,7 +14,7 @@ export function replaceSection(page: string, name: string, content: string): str
   return `${page.slice(0, from + begin.length)}\n${content.trim()}\n\n${page.slice(to)}`;
 }
 
-/** A table from its heads and rows. A `|` in a cell is escaped. */
+/** Renders a Markdown table. A `|` in a cell is escaped. */
 export function markdownTable(heads: readonly string[], rows: readonly (readonly string[])[]): string {
   const line = (cells: readonly string[]): string =>
     `| ${cells.map((cell) => cell.replaceAll('|', String.raw`\|`)).join(' | ')} |`;

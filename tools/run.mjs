@@ -1,10 +1,11 @@
-// Runs one of the project's TypeScript programs on the pinned Node, installing what is missing first.
+// Runs one of the project's TypeScript programs on the pinned Node.js version, installing dependencies first
+// if necessary.
 //
 //   node tools/run.mjs PROGRAM.ts [ARG...]
 //
-// This is the only plain JavaScript here, because it must run on any Node from 20 on, before anything is installed.
-// When npm has put the pinned Node on the PATH already, the program runs in this very process: no child, no extra memory,
-// and signals reach it directly. Otherwise the pinned Node is started as a child and signals are handed on to it.
+// This file is plain JavaScript because it must run on Node.js 20 or later, before anything is installed. If
+// it is already running on the pinned version, the program runs in this process, which saves memory and lets
+// signals reach it directly. Otherwise it starts the pinned version as a child and forwards signals to it.
 import { spawn, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, linkSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -24,7 +25,7 @@ const pinnedNode = join(modules, '.bin', process.platform === 'win32' ? 'node.cm
 
 const LONGEST_INSTALL_MS = 15 * 60_000;
 
-/** The lock file's hash, kept beside what was installed from it: a pull that changes the lock installs again. */
+/** The hash of the lock file is stored in node_modules, so that a changed lock file triggers a reinstall. */
 function lockHash() {
   return createHash('sha256')
     .update(readFileSync(join(root, 'package-lock.json')))
@@ -36,8 +37,8 @@ function installed() {
 }
 
 /**
- * Installs unless another process is at it, and then waits for that one: `npm ci` begins by removing what is there. Several start at once where
- * brokers of a cluster do.
+ * Installs the dependencies, or waits if another process is already doing so. `npm ci` first deletes
+ * node_modules, and the brokers of a cluster may start concurrently.
  */
 async function installOnce() {
   const lock = join(root, '.cache', 'installing');
@@ -52,7 +53,7 @@ async function installOnce() {
     }
     writeFileSync(own, String(process.pid));
     try {
-      // With its content at once, so that nobody takes it for one that was left.
+      // Create the lock atomically with its content, so that no other process mistakes it for a stale one.
       linkSync(own, lock);
     } catch (error) {
       if (error.code === 'EEXIST') continue;
@@ -65,7 +66,10 @@ async function installOnce() {
   }
 }
 
-/** Whether a living process has the lock. One that a dead process left is removed, and one that is too old: some containers never bury their dead. */
+/**
+ * Returns true if a live process holds the lock. Removes the lock if its process is dead or it is too old.
+ * The age check is needed because some containers never reap zombie processes.
+ */
 function isTaken(lock) {
   try {
     const isOld = statSync(lock).mtimeMs < Date.now() - LONGEST_INSTALL_MS;
@@ -82,7 +86,7 @@ function isTaken(lock) {
 function install() {
   process.stderr.write('moldau: installing dependencies (npm ci), once ...\n');
   const npm = process.platform === 'win32' ? 'npm.cmd' : 'npm';
-  // npm's progress goes to stderr: stdout belongs to the program (`READY ...` is read by scripts).
+  // Send npm's output to stderr, because scripts read the `READY` line from stdout.
   const result = spawnSync(npm, ['ci', '--no-audit', '--no-fund', '--loglevel=error'], {
     cwd: root,
     stdio: ['ignore', 2, 2],
@@ -93,15 +97,15 @@ function install() {
     process.exit(1);
   }
   writeFileSync(stamp, lockHash());
-  // Loads the broker's sources once, so that the first start finds them stripped and compiled.
+  // Warm the compile cache, so that the first startup is fast.
   const run = [join(root, 'tools', 'run.mjs'), 'packages/cli/src/main.ts', '--help'];
   spawnSync(pinnedNode, run, { cwd: root, stdio: 'ignore', shell: process.platform === 'win32' });
 }
 
 /**
- * Calls `stop` once when whoever started this is gone. npm runs its scripts through a shell that does not hand signals on: without this a
- * SIGTERM to `npm start` would end npm and leave the broker running. Only under npm: whoever starts a program in the background
- * without it may well go away.
+ * Calls `stop` once when the parent process exits. npm runs scripts through a shell that does not forward
+ * signals, so a SIGTERM to `npm start` would otherwise leave the broker running. This applies only under npm,
+ * because a background process may legitimately outlive its parent.
  */
 function stopWithNpm(stop) {
   if (process.env.npm_lifecycle_event === undefined) return;
@@ -122,7 +126,8 @@ if (program === undefined) {
 if (!installed()) await installOnce();
 const file = resolve(root, program);
 if (process.versions.node === pinned) {
-  // Stripped and compiled sources are kept between runs: a start costs milliseconds, not a second. Programs that this one starts, tests above all, do likewise.
+  // The compile cache reduces startup from about a second to milliseconds. Child processes, such as tests,
+  // inherit it.
   const compiled = join(modules, '.cache', 'moldau-compile');
   module.enableCompileCache(compiled);
   process.env.NODE_COMPILE_CACHE ??= compiled;

@@ -1,4 +1,4 @@
-// What every npm script goes through first: run.mjs, in a project of its own with an npm that only writes down that it was called.
+// Tests run.mjs in a temporary project, with a fake npm that records its calls.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { test } from 'node:test';
 
-/** Called for the first time it starts the program once more, and goes on when that one has said what it does. */
+/** On its first call, the fake npm starts a second run.mjs and exits once that one has written to stderr. */
 const NPM = `#!/usr/bin/env node
 const { appendFileSync, readFileSync } = require('node:fs');
 appendFileSync('calls', 'npm ' + process.argv.slice(2, 3) + '\\n');

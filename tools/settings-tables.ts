@@ -1,4 +1,4 @@
-// The tables of docs/configuration.md, from the same definitions that the broker checks settings by.
+// The config tables in docs/reference/configuration.md, generated from the broker's own config definitions.
 import { BROKER_SETTINGS, GROUP_SETTINGS, TOPIC_SETTINGS } from '@moldau/broker/settings/all-settings.ts';
 import type { SettingDefinition, SettingDefinitions } from '@moldau/broker/settings/setting.ts';
 import { markdownTable } from './replace-section.ts';
@@ -34,7 +34,7 @@ function table(settings: readonly SettingDefinition[]): string {
   );
 }
 
-/** By the name of the page's section. */
+/** Keyed by section name. */
 export const SETTINGS_SECTIONS: Readonly<Record<string, () => string>> = {
   'broker settings': () => table(honoured(BROKER_SETTINGS).filter(({ name }) => !name.startsWith(OURS))),
   'own settings': () => table(honoured(BROKER_SETTINGS).filter(({ name }) => name.startsWith(OURS))),

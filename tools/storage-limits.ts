@@ -1,4 +1,4 @@
-// The table of the log's limits in docs/operations.md, with the defaults that the program has.
+// The tables of storage limits, with their default values.
 import { DEFAULT_LOCAL_LOG_SETTINGS } from '@moldau/broker/log/local/settings.ts';
 import { DEFAULT_SHARED_LOG_SETTINGS } from '@moldau/broker/log/cluster/settings.ts';
 import { MANY_SEGMENTS } from '@moldau/broker/log/local/partition/segment-roll.ts';
@@ -7,7 +7,7 @@ import { markdownTable } from './replace-section.ts';
 const MB = 1024 * 1024;
 const megabytes = (bytes: number): string => `${bytes / MB} MB`;
 
-/** By the name of the page's section. */
+/** Keyed by section name. */
 export const STORAGE_SECTIONS: Readonly<Record<string, () => string>> = {
   'storage limits': () => {
     const settings = DEFAULT_LOCAL_LOG_SETTINGS;

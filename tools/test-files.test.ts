@@ -1,4 +1,4 @@
-// Files share a process, and each is judged as if it had one of its own.
+// Test files share a process, but each must pass or fail as if it ran alone.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,7 +6,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { runTestFiles } from './test-files.ts';
 
-/** What a file does, how many of its tests pass, and what is said of its failure. */
+/**
+ * Each entry has a file's name and body, its expected number of passing tests, and its expected failure text.
+ */
 const FILES: readonly (readonly [name: string, body: string, passed: number, failure?: RegExp])[] = [
   ['hooks', `beforeEach(() => { throw new Error('not yours'); });`, 0],
   ['innocent', `test('one', () => {}); describe('group', () => { test('two', () => {}); });`, 2],

@@ -1,7 +1,7 @@
-// Runs test files in a few processes that take one after the other (test-process.ts).
+// Runs test files on a few reusable worker processes (test-process.ts).
 //
-// A file that ends its process, or does not end itself, has failed; those behind it run in a new one. `x.alone.test.ts` gets a process of its own: its tests are
-// about what a process does for the first time.
+// A file that exits its process or hangs fails, and the remaining files continue in a new process.
+// `x.isolated.test.ts` gets its own process, because it tests what a process does for the first time.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { dirname, join } from 'node:path';
@@ -11,11 +11,11 @@ import type { FileReport } from './test-reporter.ts';
 const PROCESSES = 2;
 
 export interface TestRun {
-  /** Relative to the project's folder, or absolute. */
+  /** Absolute, or relative to the repository root. */
   readonly files: readonly string[];
-  /** Tests that take longer have failed, and say so themselves. */
+  /** The test timeout. A test that exceeds it reports its own failure. */
   readonly longestMs: number;
-  /** A file that does not even say that is ended so much later. */
+  /** If a file has not reported this long after the timeout, its process is killed. */
   readonly graceMs: number;
   readonly onReport: (file: string, report: FileReport) => void;
 }
@@ -36,13 +36,13 @@ export async function runTestFiles(run: TestRun): Promise<void> {
   await Promise.all(Array.from({ length: PROCESSES }, worker));
 }
 
-/** Takes files from the queue for as long as one process lives. */
+/** Runs files from the queue in one process, until the queue is empty or the process exits. */
 async function runQueue(queue: string[], { longestMs, graceMs, onReport }: TestRun): Promise<void> {
   const options = ['--import=./tools/own-imports.ts', '--test-reporter=./tools/test-reporter.ts'];
   const program = [join('tools', 'test-process.ts'), String(longestMs)];
   const child = spawn(process.execPath, [...options, '--test-reporter-destination=stdout', ...program], {
     cwd: root,
-    // Where `node --test` started this process, it would have the tests told to itself.
+    // Under `node --test`, this variable would make the child report to that runner instead.
     env: { ...process.env, NODE_TEST_CONTEXT: undefined },
     stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
   });

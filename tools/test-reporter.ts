@@ -1,18 +1,18 @@
-// What a process of test files (test-process.ts) says about each of them to the process that started it.
+// A node:test reporter that sends one report per file from the worker (test-process.ts) to its parent.
 import { relative } from 'node:path';
 import { Transform } from 'node:stream';
 import type { EventData } from 'node:test';
 import type { TestEvent } from 'node:test/reporters';
 import { inspect } from 'node:util';
 
-/** How deep a file lies in the tree of tests; what it has in it lies deeper. */
+/** The nesting level of a file in the test tree. */
 const FILE = 1;
 
 export interface FileReport {
   readonly ms: number;
   readonly passed: number;
   readonly skipped: number;
-  /** Of each failed test: where it is, its name, what it threw. */
+  /** The location, name and error of each failed test. */
   readonly failures: readonly string[];
 }
 
@@ -32,7 +32,7 @@ function take({ type, data }: TestEvent): void {
   [passed, skipped, failures] = [0, 0, []];
 }
 
-/** As node:test wants its reporters: a stream of what is to be printed, which is nothing. */
+/** node:test expects a stream of output. This one prints nothing. */
 export default new Transform({
   writableObjectMode: true,
   transform(event: TestEvent, _, done) {
@@ -41,7 +41,7 @@ export default new Transform({
   },
 });
 
-/** Whether it failed only because something in it did, of which there is a text of its own. */
+/** Returns true if the test failed only because of a subtest, which is reported separately. */
 function hasOtherFailures({ details: { error } }: EventData.TestFail): boolean {
   return 'failureType' in error && error.failureType === 'subtestsFailed';
 }

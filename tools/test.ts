@@ -1,4 +1,5 @@
-// `npm test [-- PATTERN...]`: the unit and simulation tests. Prints a line a file, and at the end what failed (test-files.ts runs them).
+// `npm test [-- PATTERN...]`: runs the unit and simulation tests through test-files.ts. Prints one line per
+// file, then the failures.
 import { globSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';

@@ -1,9 +1,11 @@
-// `npm run bench -- client`: our client beside the other Kafka clients for Node, on the same broker in the same run.
+// `npm run bench -- client`: compares Moldau's client with the other Kafka clients for Node.js, on the same
+// broker in the same run.
 //
-//   for each round, broker (Kafka, Moldau), size (100 B, 1 KB, 10 KB), load (batches, pipelined, awaited, consume):
-//       one run that is thrown away, then every library, one after the other, in an order that rotates (turns.ts)
+//   for each round, broker (Kafka, Moldau), size (100 B, 1 KB, 10 KB) and load (one "cell"):
+//       one discarded warm-up run, then each library, in rotating order
 //
-// The broker is pinned to one core, the library's process to another, as in the other benches. Every library consumes the same records.
+// The broker is pinned to one core and the library's process to another. All libraries consume the same
+// records.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -42,22 +44,28 @@ const LOADS: readonly LoadName[] = ['batches', 'pipelined', 'awaited', 'consume'
 const PARTITIONS = 6;
 const WORKER_TIMEOUT_MS = 240_000;
 
-/** Records of a load that a middling library works on for several seconds. */
+/** Records per load and size, enough to keep an average library busy for several seconds. */
 const AMOUNTS: Readonly<Record<LoadName, Readonly<Record<number, number>>>> = {
   batches: { 100: 2_000_000, 1024: 1_000_000, 10240: 100_000 },
   pipelined: { 100: 400_000, 1024: 300_000, 10240: 60_000 },
   awaited: { 100: 15_000, 1024: 15_000, 10240: 10_000 },
   consume: { 100: 4_000_000, 1024: 2_000_000, 10240: 200_000 },
 };
-/** kafkajs and platformatic make a request of every single send; a tenth of the amount takes them as long. */
+/** KafkaJS and @platformatic/kafka send one request per call, so they get a smaller pipelined load. */
 const SLOW_SINGLES: readonly Library[] = ['kafkajs', 'platformatic'];
-/** Of the records, sent before those that count, with a warm library. */
+/** Size of the warm-up before the measured records, as a fraction of their number. */
 const WARMUP_SHARE = 0.2;
-/** Of the awaited load, whatever the scale: a broker answers the first thousands of requests on a new topic several times as late as the others. */
+/**
+ * Warm-up records for the awaited load, regardless of scale. A broker is several times slower for the first
+ * few thousand requests on a new topic.
+ */
 const AWAITED_WARMUP = 3000;
-/** Sent to each broker before anything else, whatever the scale: a JVM that still compiles takes half the core from whoever comes first. */
+/**
+ * Warm-up records for each broker, regardless of scale. Otherwise JIT compilation takes half of the core
+ * during the first library's run.
+ */
 const BROKER_WARMUP = 1_500_000;
-/** Of the load that is done once before each cell and thrown away. */
+/** Size of the discarded run before each cell, as a fraction of the load. */
 const THROWN_AWAY_SHARE = 0.5;
 
 interface Plan {
@@ -85,7 +93,10 @@ function chosen<T extends string>(
   return known.filter((name) => names.includes(name));
 }
 
-/** The Node that runs a library: confluent's native code may have been built for an older one (BENCH_CONFLUENT_NODE). */
+/**
+ * Returns the Node.js binary for a library. Confluent's native addon may need an older one
+ * (BENCH_CONFLUENT_NODE).
+ */
 function nodeOf(library: Library): string {
   return (library === 'confluent' ? process.env['BENCH_CONFLUENT_NODE'] : undefined) ?? process.execPath;
 }
@@ -141,12 +152,12 @@ interface Cell {
   readonly plan: Plan;
   readonly load: LoadName;
   readonly bytes: number;
-  /** Counts up over the whole round. */
+  /** The cell's position within the round. */
   readonly index: number;
   readonly round: number;
 }
 
-/** One library's run of a cell's load, on a topic of its own if it sends; `share` of the amount. */
+/** Runs one library on `fraction` of a cell's load. Producer loads use a new topic. */
 async function runOf(of: Cell, library: Library, shared: string, share: number): Promise<CellResult> {
   const { script, server, java, plan, load, bytes } = of;
   const topic = load === 'consume' ? shared : `${load}-${bytes}-${library}-${Date.now()}`;
@@ -176,7 +187,7 @@ async function cell(of: Cell, keep: (library: Library, result: CellResult | Erro
   }
   const { order, warmup } = turns(plan.libraries, of.index, of.round);
   if (warmup !== undefined) {
-    // What it fails of is told when its turn comes.
+    // Ignore a failure here. The library's measured run reports it.
     await runOf(of, warmup, shared, THROWN_AWAY_SHARE).catch(() => {});
   }
   for (const library of order) {
@@ -257,7 +268,10 @@ function parse(args: readonly string[]) {
   }
 }
 
-/** Runs the bench and writes its table. Returns where. @throws UsageError */
+/**
+ * Runs the benchmark and returns the path of its report.
+ * @throws UsageError
+ */
 export async function clientBench(
   args: readonly string[],
   dataDir: string,

@@ -1,11 +1,15 @@
-// The page of a run of the client bench: one table a load, one line a size and broker, one column a library. A cell is the median of the rounds, with the least and
-// the most of them; a line in which ours is behind is named again with what limited it.
+// Renders the client benchmark's report: one table per load, with rows by size and broker and one column per
+// library. Each value is the median of the rounds, with the minimum and maximum. Rows in which Moldau's
+// client is slower or uses more resources are listed again with the bottleneck.
 import type { Machine } from '../machine.ts';
 import { median } from '../measurement.ts';
 import { limitOf, overlap } from './limits.ts';
 import type { LoadName, WorkerResult } from './worker.ts';
 
-/** What a worker found, with the CPU seconds that the broker used while it counted (earlier runs have not). */
+/**
+ * A worker's result, with the broker's CPU seconds during the measurement. Older result files lack that
+ * field.
+ */
 export type CellResult = WorkerResult & { readonly brokerCpuSeconds?: number };
 
 export interface ClientSample {
@@ -31,9 +35,9 @@ interface Measure {
   readonly title: string;
   readonly of: (result: CellResult, bytes: number) => number | undefined;
   readonly digits: number;
-  /** What a slow broker makes worse, too. */
+  /** Set if a slow broker also worsens this metric. */
   readonly bound?: 'speed';
-  /** undefined: no merit either way, it only explains the others. */
+  /** Undefined for metrics that only explain the others. */
   readonly better: 'higher' | 'lower' | undefined;
 }
 
@@ -97,7 +101,7 @@ function title(bytes: number): string {
   return bytes < 1024 ? `${bytes} B` : `${bytes / 1024} KB`;
 }
 
-/** The rounds of one library in one line. */
+/** One library's values for one row, one per round. */
 interface Rounds {
   readonly library: string;
   readonly values: readonly number[];
@@ -105,7 +109,7 @@ interface Rounds {
 
 interface Line {
   readonly cells: readonly string[];
-  /** undefined: not behind. */
+  /** Undefined if Moldau's client is at least as good as the best of the others. */
   readonly behind: { readonly ratio: number; readonly best: string; readonly overlaps: boolean } | undefined;
 }
 
@@ -123,7 +127,7 @@ function shown({ values }: Rounds, digits: number): string {
   return `${middle} (${number(Math.min(...values), digits)} to ${number(Math.max(...values), digits)})`;
 }
 
-/** One line of a table: what every library had, and ours by the best of the others. */
+/** Builds one table row: each library's values and Moldau's ratio to the best of the others. */
 function line(
   samples: readonly ClientSample[],
   libraries: readonly string[],
@@ -148,7 +152,7 @@ function line(
   };
 }
 
-/** A line in which ours is behind, with what the CPU times say about why. */
+/** Explains a row in which Moldau's client is worse, based on the CPU times. */
 function why(
   samples: readonly ClientSample[],
   measure: Measure,
@@ -161,15 +165,15 @@ function why(
     own: own === undefined ? 0 : median(own.values),
     broker: broker === undefined ? undefined : median(broker.values),
   });
-  // Memory and CPU time are one's own, whoever was the limit.
+  // Memory and CPU time do not depend on the bottleneck.
   const reason = measure.bound === 'speed' ? `: ${limit}` : '';
   const chance = overlaps ? '; the rounds overlap' : '';
   return `- ${load}, ${title(bytes)} on ${system}, ${measure.title}: ${number(ratio, 2)} of ${best}${reason}${chance}`;
 }
 
-/** The whole page as Markdown. `note`: what was found, in words. */
+/** Renders the whole report as Markdown, including the text in `note`. */
 export function clientReport(run: ClientRun, note: string): string {
-  // Whichever ran first: ours is the first column.
+  // Moldau's client is always the first column.
   const libraries = [...new Set(run.samples.map(({ library }) => library))].toSorted(
     (a, b) => Number(b === SUBJECT) - Number(a === SUBJECT) || (a < b ? -1 : 1),
   );

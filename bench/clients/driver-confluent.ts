@@ -1,4 +1,5 @@
-// @confluentinc/kafka-javascript 1.10: librdkafka through its promisified, kafkajs-like API. Runs on the Node that it was built for.
+// Driver for @confluentinc/kafka-javascript 1.10, which wraps librdkafka in a KafkaJS-like API. It must run
+// on the Node.js version that it was built for.
 import { consumeBatches, sendingLoads, type BatchConsumer, type Driver } from './driver.ts';
 
 interface Api {
@@ -16,7 +17,7 @@ interface Api {
   };
 }
 
-/** Where the package was built; a package of native code, so it is not installed with the others. */
+/** The package contains native code, so it is installed separately. BENCH_CONFLUENT gives its location. */
 const where = process.env['BENCH_CONFLUENT'] ?? '@confluentinc/kafka-javascript';
 
 async function api(): Promise<Api> {
@@ -29,7 +30,7 @@ export const driver: Driver = {
   ...sendingLoads(async (load, kind) => {
     const { Kafka } = await api();
     const producer = new Kafka({ 'bootstrap.servers': load.brokers, log_level: 3 }).producer({
-      // An awaited send would pay the linger every time.
+      // With linger, every awaited send would wait for it.
       'linger.ms': kind === 'awaited' ? 0 : 5,
       'batch.size': 1_000_000,
       'queue.buffering.max.messages': 1_000_000,

@@ -1,7 +1,7 @@
-// kafkajs 2.2.4: `sendBatch`-sized sends, no linger of its own (it has none), consumer with eachBatch and automatic commits.
+// Driver for KafkaJS 2.2.4. It has no linger. The consumer uses eachBatch and automatic commits.
 import { consumeBatches, sendingLoads, type BatchConsumer, type Driver, type Load } from './driver.ts';
 
-/** The part of kafkajs that is used; its package is not there when types are checked. */
+/** The subset of KafkaJS that the driver uses. The package is not installed during type checking. */
 interface KafkaJs {
   readonly Kafka: new (config: object) => {
     producer(config: object): {

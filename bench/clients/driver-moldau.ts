@@ -1,4 +1,4 @@
-// @moldau/client as it comes: acks=all, idempotent.
+// Driver for @moldau/client with its defaults: acks=all and idempotence.
 import { connect } from '@moldau/client';
 import { sendingLoads, type Driver, type Load } from './driver.ts';
 

@@ -1,7 +1,8 @@
-// @platformatic/kafka 2.12: its producer sends what one call gives it; its consumer is a stream. Buffers as they are, idempotence off as is its default.
+// Driver for @platformatic/kafka 2.12. The producer sends one request per call, and the consumer is a stream.
+// Values are plain buffers, and idempotence is off (its default).
 import { sendingLoads, type Driver } from './driver.ts';
 
-/** The part of the package that is used; it is not there when types are checked. */
+/** The subset of the package that the driver uses. The package is not installed during type checking. */
 interface Platformatic {
   readonly Producer: new (config: object) => {
     send(what: object): Promise<unknown>;

@@ -1,52 +1,53 @@
-// A client library under test, behind the four loads that the bench puts on it. One file a library implements it in that library's best documented
-// settings; nothing else differs between them.
+// The interface between the benchmark's four loads and a client library. Each library has one driver, which
+// uses the library's best documented configs. Nothing else differs between them.
 //
-// Must stay true: a driver does no work per record that its library does not need, and `awaited` and `pipelined` make one call of the library's
-// send a record.
+// Invariants:
+// - A driver does no per-record work that its library does not need.
+// - `awaited` and `pipelined` call the library's send once per record.
 
-/** The line that a worker prints when counting begins. */
+/** The line that a worker prints when the measurement starts. */
 export const BEGIN = 'begin';
 
-/** Where and how much. */
 export interface Load {
   readonly brokers: string;
   readonly topic: string;
   readonly records: number;
-  /** The value of every record; nothing of it is changed. */
+  /** The value of every record. It is never modified. */
   readonly value: Buffer;
 }
 
 export interface Driver {
-  /** As the report names it, with its version. */
+  /** The library's name and version in the report. */
   readonly title: string;
-  /** Many records a call, the next call when the one before was acknowledged, or whatever the library offers that is faster. */
+  /** Sends many records per call, with a few calls in flight. */
   batches?(load: Load): Promise<void>;
-  /** One call a record, `PIPELINED` of them not awaited at any moment. */
+  /** Sends one record per call, with `PIPELINED_IN_FLIGHT` calls in flight. */
   pipelined?(load: Load): Promise<void>;
-  /** One call a record, each awaited before the next; `each` is told how long it took in ms. */
+  /** Sends one record per call and awaits each. `onLatency` receives each call's duration in ms. */
   awaited?(load: Load, each: (ms: number) => void): Promise<void>;
-  /** All records of the topic from its beginning. Resolves when `records` were seen. `start` is called at the first record: joining does not count. */
+  /**
+   * Reads `records` from the start of the topic. Calls `start` at the first record, so that joining the group
+   * is not measured.
+   */
   consume?(load: Load, start: () => void): Promise<void>;
 }
 
-/** Sends under way in `pipelined`. */
 const PIPELINED = 10_000;
-/** Records in one call of `batches`, by their size: about 1 MB. */
+/** Returns the number of records per `batches` call, which is about 1 MB. */
 function batchRecords(valueBytes: number): number {
   return Math.max(100, Math.min(10_000, Math.floor(1_000_000 / valueBytes)));
 }
 
-/** Calls under way in `batches`. */
 const BATCHES_IN_FLIGHT = 5;
 
-/** A connected producer of the library. */
+/** A connected producer. */
 export interface Sender {
-  /** One call of the library's send with `count` records; resolves when they are acknowledged. */
+  /** Calls the library's send once with `count` records. Resolves when they are acknowledged. */
   send(count: number): Promise<unknown>;
   close(): Promise<unknown>;
 }
 
-/** The three sending loads, for libraries whose send takes one or many records. */
+/** Implements the three producer loads for a library whose send accepts one or many records. */
 export function sendingLoads(
   open: (load: Load, kind: 'batches' | 'pipelined' | 'awaited') => Promise<Sender>,
 ): Required<Pick<Driver, 'batches' | 'pipelined' | 'awaited'>> {
@@ -82,7 +83,9 @@ export function sendingLoads(
   };
 }
 
-/** Keeps `PIPELINED` sends under way until `records` of them were acknowledged; the first failure rejects. */
+/**
+ * Keeps `PIPELINED_IN_FLIGHT` sends in flight until `records` are acknowledged. Rejects on the first failure.
+ */
 function pipeline(records: number, send: () => Promise<unknown>): Promise<void> {
   return new Promise((resolve, reject) => {
     let begun = 0;
@@ -101,7 +104,7 @@ function pipeline(records: number, send: () => Promise<unknown>): Promise<void> 
   });
 }
 
-/** A consumer that hands out arrays of records, as kafkajs has it and those who have its API. */
+/** A consumer with KafkaJS's eachBatch API. */
 export interface BatchConsumer {
   run(config: {
     partitionsConsumedConcurrently: number;
@@ -109,7 +112,7 @@ export interface BatchConsumer {
   }): Promise<void>;
 }
 
-/** Runs it until it has seen as many records as the load has; `start` is called at the first. */
+/** Runs the consumer until it has read all of the load's records. Calls `start` at the first batch. */
 export async function consumeBatches(consumer: BatchConsumer, load: Load, start: () => void): Promise<void> {
   let seen = 0;
   let bytes = 0;

@@ -1,14 +1,14 @@
-// Why a line of the report is what it is, as far as the CPU times say: what was the limit of a run, and whether two medians differ at all.
+// Interprets results: which side was the bottleneck, and whether two medians differ significantly.
 
-/** Shares of a core that were used during a run, 0 to 1 (a library with threads of its own has the one core as well). */
+/** Core utilization during a run, from 0 to 1. All threads of a library share one core. */
 export interface BusyCores {
-  /** Of the library's process. */
+  /** Utilization of the library's core. */
   readonly own: number;
-  /** Of the broker; undefined: not measured. */
+  /** Utilization of the broker's core. Undefined if it was not measured. */
   readonly broker: number | undefined;
 }
 
-/** A core of which this much was used had nothing left. */
+/** A core with at least this utilization is saturated. */
 const FULL = 0.9;
 
 export function limitOf({ own, broker }: BusyCores): string {
@@ -21,7 +21,7 @@ export function limitOf({ own, broker }: BusyCores): string {
     : `neither was the limit: they waited for each other, or for the disk (${both})`;
 }
 
-/** Whether the rounds of one reach into those of the other: then the order of the medians is chance. */
+/** Returns whether the two ranges overlap, in which case the order of the medians may be due to chance. */
 export function overlap(ours: readonly number[], others: readonly number[]): boolean {
   if (ours.length < 2 || others.length < 2) return false;
   return Math.max(...ours) >= Math.min(...others) && Math.min(...ours) <= Math.max(...others);

@@ -1,21 +1,25 @@
-// Whose turn it is: in which order the libraries run in one cell (broker, size, load) of one round, and who warms the broker up for them.
+// Decides the order in which the libraries run in one cell (broker, size, load) of one round, and which
+// library warms up the broker.
 //
 //   cell 0, round 1   a b c d    warmed by d
 //   cell 1, round 1   b c d a    warmed by a
 //   cell 0, round 2   b c d a    warmed by a
 //
-// A broker's JVM compiles while it works: whoever comes first finds it slowest. So the first run of a cell is thrown away, and everyone is first as often
-// as the others.
+// A JVM broker gets faster as it compiles, which penalizes the first library. Each cell therefore starts with
+// a discarded run, and the order rotates.
 //
-// Must stay true: in as many rounds as there are libraries, each has every place in every cell once.
+// Invariants: over as many rounds as there are libraries, each library has every position in every cell once.
 
 export interface Turns<Library> {
   readonly order: readonly Library[];
-  /** Does a part of the load that nobody counts, before the others. The last: so nobody runs twice in a row. */
+  /**
+   * The library that does the discarded run. It is the last in the order, so that no library runs twice in a
+   * row.
+   */
   readonly warmup: Library | undefined;
 }
 
-/** `cell` counts from 0, `round` from 1. */
+/** `cell` is zero-based and `round` is one-based. */
 export function turns<Library>(libraries: readonly Library[], cell: number, round: number): Turns<Library> {
   const first = libraries.length === 0 ? 0 : (cell + round - 1) % libraries.length;
   const order = [...libraries.slice(first), ...libraries.slice(0, first)];

@@ -1,7 +1,8 @@
-// One library, one load, one process: `node worker.ts LIBRARY LOAD BROKERS TOPIC RECORDS VALUE_BYTES [WARMUP]`. Prints the line BEGIN when what is counted
-// begins, and one line of JSON when it is over, a `WorkerResult`.
+// `node worker.ts LIBRARY LOAD BROKERS TOPIC RECORDS VALUE_BYTES [WARMUP]`
 //
-// A first part of the records warms the library up and is not counted (sending loads only: a consumer counts from its first record).
+// Runs one load with one library. Prints BEGIN when the measurement starts, and a `WorkerResult` as one line
+// of JSON at the end. Producer loads first send WARMUP unmeasured records. A consumer is measured from its
+// first record.
 import { BEGIN, type Driver, type Load } from './driver.ts';
 
 export const LOADS = ['batches', 'pipelined', 'awaited', 'consume'] as const;
@@ -10,12 +11,12 @@ export type LoadName = (typeof LOADS)[number];
 export interface WorkerResult {
   readonly records: number;
   readonly seconds: number;
-  /** User and system time of this process during the counted part. */
+  /** User and system time of this process during the measurement. */
   readonly cpuSeconds: number;
-  /** Of the awaited load, in ms. */
+  /** Latency of the awaited load, in ms. */
   readonly p50?: number;
   readonly p99?: number;
-  /** The most that was resident, from the beginning of the process. */
+  /** Peak resident size since the process started. */
   readonly peakBytes: number;
 }
 
@@ -43,7 +44,7 @@ async function run(
     begin = performance.now();
     cpu = cpuSeconds();
   };
-  // A consumer begins with its first record.
+  // A consumer calls start() at its first record.
   if (name !== 'consume') start();
   const operation = driver[name];
   if (operation === undefined) throw new Error(`${driver.title} has no ${name}`);
@@ -69,7 +70,7 @@ const load: Load = {
   brokers,
   topic,
   records: Number(records),
-  // Not compressible to nothing, not random either: as the load generators of Kafka do it.
+  // Uppercase letters, like the payload of Kafka's load generators.
   value: Buffer.from(Array.from({ length: Number(valueBytes) }, (_, index) => 65 + ((index * 7) % 26))),
 };
 if (Number(warmup) > 0) await run(driver, name as LoadName, { ...load, records: Number(warmup) }, false);

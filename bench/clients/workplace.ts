@@ -1,10 +1,12 @@
-// Where the libraries under test run: a folder in which each of them is installed as its users have it, and the worker's scripts beside them.
+// Prepares the directory in which the workers run. Each library is installed there as its users would install
+// it.
 //
-//   .cache/bench-clients/worker.mjs, driver.mjs, driver-*.mjs    the scripts, their types taken out
-//                        node_modules/@moldau/*                  our packages as they are published, plain JavaScript
-//                        node_modules/kafkajs, @platformatic     links to what `npm ci` has put beside this file
+//   .cache/bench-clients/worker.mjs, driver.mjs, driver-*.mjs    the scripts, with types stripped
+//                        node_modules/@moldau/*                  Moldau's packages as published
+//                        node_modules/kafkajs, @platformatic     links to bench/clients/node_modules
 //
-// Must stay true: no library pays for something that its users do not have. Running TypeScript costs a process some 40 MB of memory, whatever it does.
+// Invariants: no library is charged for overhead that its users do not have. Running TypeScript directly
+// would add about 40 MB of memory to each process.
 import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
 import { join } from 'node:path';
@@ -21,12 +23,12 @@ const SCRIPTS = [
 ];
 const OTHERS = ['kafkajs', '@platformatic'];
 
-/** Makes the folder anew, and returns the worker's script in it. */
+/** Recreates the directory and returns the path of the worker script in it. */
 export async function prepareWorkplace(root: string, say: (text: string) => void): Promise<string> {
   const beside = join(import.meta.dirname, 'node_modules');
   if (!existsSync(join(beside, 'kafkajs'))) {
     say('installing the other clients');
-    // Those that need no compiler; the lock file says which versions.
+    // Installs the clients that need no compiler, at the lock file's versions.
     await run(['npm', 'ci', '--no-audit', '--no-fund', '--loglevel=error'], {
       cwd: import.meta.dirname,
       timeoutMs: 300_000,

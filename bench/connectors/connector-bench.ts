@@ -1,6 +1,8 @@
-// `npm run bench -- connect`: a topic into files and into a search engine by our worker, and into a file by Kafka Connect's, on the same broker in the same run.
+// `npm run bench -- connect`: measures Moldau's worker writing a topic to files and to a search engine, and
+// Kafka Connect's worker writing it to a file, on the same broker in the same run.
 //
-//   broker, pinned to one core ──> topic, filled once ──> each worker in turn, pinned to the other: until all is committed
+// The broker is pinned to one core and the topic is filled once. Each worker then runs on the other core
+// until it has committed the whole topic.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -63,7 +65,7 @@ function click(n: number): object {
   };
 }
 
-/** Until the worker's group has committed the whole topic. */
+/** Waits until the worker's group has committed the whole topic. */
 async function committed(kafka: Kafka, group: string, records: number, worker: Child): Promise<void> {
   const assign = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: 'clicks', partition }));
   await using consumer = kafka.consumer({ group, assign });
@@ -96,7 +98,10 @@ async function measure(worker: Worker, kafka: Kafka, records: number): Promise<F
   }
 }
 
-/** Runs the bench and writes its table. Returns where. @throws UsageError */
+/**
+ * Runs the benchmark and returns the path of its report.
+ * @throws UsageError
+ */
 export async function connectorBench(args: readonly string[], dataDir: string): Promise<string> {
   const text = { type: 'string' } as const;
   const { values } = parseArgs({

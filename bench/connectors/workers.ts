@@ -1,4 +1,4 @@
-// The workers that are compared: how each is started, told what to do, and when it has started.
+// The workers under comparison: how to start each, detect that it is ready, and start its connector.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -9,29 +9,29 @@ import type { Child } from '../child.ts';
 import { freePort } from '../free-port.ts';
 
 export interface Worker {
-  /** What a table calls it. */
+  /** The worker's name in the report. */
   readonly name: string;
   readonly command: readonly string[];
   /** The consumer group that reads the topic. */
   readonly group: string;
-  /** Resolves when it works, or could if it had anything to do. */
+  /** Resolves when the worker is ready. */
   readonly started: (child: Child) => Promise<void>;
-  /** Tells it to begin, if it has not. */
+  /** Starts the connector, unless it starts automatically. */
   readonly begin: () => Promise<void>;
 }
 
 export interface WorkerPlace {
   readonly address: string;
-  /** Ours, as it is installed. */
+  /** Path of the installed `moldau` command. */
   readonly command: string;
   readonly folder: string;
   readonly round: number;
 }
 
 const LIMIT_MS = 120_000;
-/** Of both: how often they commit. */
+/** The commit interval of both workers. */
 export const COMMIT_MS = 1000;
-/** How Kafka's own scripts start a worker. */
+/** The JVM options of Kafka's own start script. */
 const KAFKA_JVM = [
   '-Xms256M',
   '-server',
@@ -58,7 +58,7 @@ export function ourWorker(kind: string, place: WorkerPlace, settings: object): W
   };
 }
 
-/** Kafka's own worker with its own sink for files. */
+/** Kafka Connect's worker with FileStreamSink. */
 export async function kafkaConnect({ address, folder, round }: WorkerPlace): Promise<Worker> {
   const programs = await JavaPrograms.install(
     'java-connect',

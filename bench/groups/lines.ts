@@ -1,19 +1,19 @@
-// What the programs of this folder say to the bench, a line of JSON each.
+// The JSON lines that the programs in this directory print for the benchmark.
 
 export type MemberLine =
-  /** What the member reads from now on. */
+  /** A member's new assignment. */
   | { readonly member: string; readonly at: number; readonly partitions: readonly number[] }
-  /** Nothing came of the partition for so long, though it was this member's all the time. */
+  /** A gap between records of a partition that stayed assigned to the member. */
   | { readonly partition: number; readonly at: number; readonly pauseMs: number };
 
-/** All workers have partitions. No JSON. */
+/** Printed as plain text when all workers have an assignment. */
 export const JOINED = 'JOINED';
 
 export interface JobsDone {
   readonly jobs: number;
-  /** From the first job's arrival to the last. */
+  /** Time from the first job's arrival to the last. */
   readonly seconds: number;
-  /** From when a job was sent until its worker had it, in ms. */
+  /** Time from sending a job until a worker received it, in ms. */
   readonly p50: number;
   readonly p99: number;
 }

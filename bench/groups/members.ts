@@ -1,11 +1,13 @@
-// Members of one consumer group in a process of their own: `members.ts BROKERS GROUP TOPIC MEMBERS AT`. They join at the moment AT (ms since 1970), so that the start of
-// the process does not count, and leave when it is told to end (SIGTERM). Every line is JSON, a `MemberLine`.
+// `members.ts BROKERS GROUP TOPIC MEMBERS AT`: runs members of one consumer group.
+//
+// They join at the time AT (ms since the Unix epoch), so that process startup is not measured, and leave on
+// SIGTERM. Each output line is a `MemberLine` in JSON.
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from '@moldau/client';
 import type { MemberLine } from './lines.ts';
 
 const [brokers = '', group = '', topic = '', members = '1', at = '0'] = process.argv.slice(2);
-/** Twice what lies between two records of a partition. */
+/** The shortest pause to report: twice the interval between a partition's records. */
 const TOLD_PAUSE_MS = 100;
 
 const say = (line: MemberLine): void => void process.stdout.write(`${JSON.stringify(line)}\n`);

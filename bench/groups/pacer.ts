@@ -1,12 +1,14 @@
-// Sends records to every partition of a topic in turn: `pacer.ts BROKERS TOPIC PARTITIONS RECORDS PER_SECOND`. 0 records: until it is killed; 0 a second: as fast as
-// they are taken. Each record has the moment at which it was sent as its timestamp.
+// `pacer.ts BROKERS TOPIC PARTITIONS RECORDS PER_SECOND`: produces to a topic's partitions round-robin.
+//
+// With RECORDS 0 it runs until it is killed. With PER_SECOND 0 it produces as fast as possible. Each record's
+// timestamp is its send time.
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from '@moldau/client';
 
 const [brokers = '', topic = '', ...numbers] = process.argv.slice(2);
 const [partitions = 1, records = 0, perSecond = 0] = numbers.map(Number);
 const TICK_MS = 10;
-/** Records of one call without a pace. */
+/** Records per call when the rate is unlimited. */
 const AT_ONCE = 1000;
 
 const kafka = connect({ brokers: [brokers], clientId: 'bench-pacer' });

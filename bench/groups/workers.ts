@@ -1,5 +1,7 @@
-// Workers of one share group in one process: `workers.ts BROKERS GROUP TOPIC WORKERS JOBS[,JOBS...]`. Says JOINED when all have partitions, and behind each number of
-// jobs a line of JSON, a `JobsDone`. A job takes no time.
+// `workers.ts BROKERS GROUP TOPIC WORKERS JOBS[,JOBS...]`: runs the workers of one share group.
+//
+// Prints JOINED when all workers have an assignment, and a `JobsDone` as JSON after each job count. Jobs do
+// no work.
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect } from '@moldau/client';
 import { JOINED, type JobsDone } from './lines.ts';

@@ -1,7 +1,8 @@
-// `node bench/micro/log.ts [--folder DIR] [--mb N] [--durability fsync|os] [--set name=value]...`: the embedded log alone, on the real disk.
+// `node bench/micro/log.ts [--folder DIR] [--mb N] [--durability fsync|os] [--set name=value]...`
 //
-// One loop appends ready-made batches as fast as `store.pressure` allows; the clock stops when all of it is durable. CPU is that of the whole
-// process, writing in the kernel included. `disk/user` is what was written to the disk per byte appended.
+// Benchmarks the local log store in isolation on a real disk. One loop appends prebuilt batches as fast as
+// backpressure allows, and the timer stops when all are durable. CPU time covers the whole process, including
+// the kernel. `disk/user` is the write amplification.
 import { readFileSync, rmSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 
@@ -17,9 +18,9 @@ import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
 
 const MB = 1024 * 1024;
-/** Batches are used again after so many bytes: long after the log has let go of them. */
+/** Batches are reused after this many bytes, long after the log has released them. */
 const RING_BYTES = 160 * MB;
-/** Appends between two turns of the event loop: what a busy broker reads from its sockets in one poll. */
+/** Bytes appended per event loop iteration, about what a busy broker reads in one poll. */
 const APPENDED_PER_TURN_BYTES = 1 * MB;
 
 const { values } = parseArgs({
@@ -95,7 +96,7 @@ function ring(batchBytes: number): Uint8Array[] {
   return batches;
 }
 
-/** Bytes that this process has caused to be written to disks (Linux; 0 elsewhere). */
+/** Returns the bytes that this process has written to disk. Always 0 on systems other than Linux. */
 function diskBytes(): number {
   try {
     return Number(/^write_bytes: (\d+)$/m.exec(readFileSync('/proc/self/io', 'utf8'))?.[1] ?? 0);

@@ -1,6 +1,8 @@
-// `node bench/micro/record-walk.ts`: what it costs to see that the records of produced batches are what their headers say, beside the CRC-32C that each of
-// them takes anyway. Batches of 1 MB at most, more of them than the processor's caches hold; both in turns, so that they see the same machine.
-// Time of the processor, which others on the machine do not change much.
+// `node bench/micro/record-walk.ts`
+//
+// Measures the CPU cost of validating a produced batch's records against its header, relative to the CRC-32C
+// that is computed anyway. The batches have up to 1 MB each and together exceed the CPU caches. The two
+// variants alternate, so that machine load affects both equally.
 import { batchComputedCrc, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records/batch-header.ts';
 import { RecordWalk, type RecordRules } from '@moldau/protocol/records/record-walk.ts';
 import { buildBatch } from '@moldau/protocol/records/record-writer.ts';

@@ -1,4 +1,4 @@
-// Loads of about a second each, by librdkafka: a JVM would spend that on its own start.
+// Loads of about one second each. They use librdkafka, because a JVM would need that long to start.
 import type { LibrdkafkaLoad } from '../load-librdkafka.ts';
 import type { Metric } from '../measurement.ts';
 
@@ -9,9 +9,9 @@ export interface Burst {
   run(load: LibrdkafkaLoad, address: string): Promise<number>;
 }
 
-/** Requests as Java's producer sends them by default. */
+/** Mimics the default requests of the Java producer. */
 const AS_JAVA = ['batch.size=16384', 'max.in.flight=5'];
-/** Bursts that are thrown away. Readers read what these have written. */
+/** Number of discarded bursts. The consume bursts read the records that these wrote. */
 export const WARMUP_BURSTS = 4;
 
 const SHAPES = [

@@ -1,7 +1,10 @@
-// What a change has done, to a few percent, on a machine whose speed changes by tens of percent from one minute to the next. Both brokers run at the same time, and
-// take short bursts in turn: what slows the machine slows both of a pair.
+// Measures the effect of a change to within a few percent, even if the machine's speed varies by tens of
+// percent. Both brokers run at the same time and receive alternating short bursts, so that machine load
+// affects both halves of a pair.
 //
-//   start both --> each load: warm up, then  now before | before now | now before ...  --> stop; again, since V8 compiles a little differently in each process
+//   start both --> per load: warm up, then  now before | before now | now before ... --> stop
+//
+// This is repeated for several rounds, because V8 compiles slightly differently in each process.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { connect } from '@moldau/client';
@@ -32,7 +35,10 @@ interface Both<T> {
 
 type Measured = Readonly<Record<'value' | 'cpu', number>>;
 
-/** Resolves to the file of its table. @throws UsageError */
+/**
+ * Runs the benchmark and returns the path of its report.
+ * @throws UsageError
+ */
 export async function pairedBench(args: readonly string[], dataDir: string): Promise<string> {
   const { before: checkout, rounds, out = join(root, 'bench', 'results') } = parseOptions(args);
   if (checkout === undefined) throw new UsageError('--before DIR: with which checkout is this one compared?');
@@ -70,7 +76,7 @@ async function inTurn(
   round: number,
 ): Promise<Both<Measured>[]> {
   const on = async (server: Server): Promise<Measured> => {
-    // What the burst before has left is not written in the middle of this one.
+    // Flush the previous burst's data, so that it is not written during this one.
     await run(['sync'], { timeoutMs: SYNC_TIMEOUT_MS });
     const pids = server.pids();
     const used = threadSeconds(pids);

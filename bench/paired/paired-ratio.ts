@@ -1,5 +1,5 @@
-// What many ratios of pairs say together: their median, and where the median of all such pairs lies in 19 of 20 runs. That follows from their order alone, so a
-// burst that the machine has spoiled counts no more than any other.
+// Summarizes paired ratios by their median and its 95% confidence interval. The interval depends only on
+// ranks (sign test), so an outlier has no more weight than any other value.
 import { median } from '../measurement.ts';
 
 export interface PairedRatio {
@@ -8,13 +8,13 @@ export interface PairedRatio {
   readonly most: number;
 }
 
-/** Standard deviations to each side that hold 95 %. */
+/** The z-score for a two-sided 95% interval. */
 const DEVIATIONS = 1.96;
 
 export function pairedRatio(ratios: readonly number[]): PairedRatio {
   const sorted = ratios.toSorted((one, other) => one - other);
   const { length } = sorted;
-  // How many lie below the true median is binomial.
+  // The number of values below the true median follows a binomial distribution.
   const outside = Math.max(0, Math.round((length - DEVIATIONS * Math.sqrt(length)) / 2) - 1);
   return { median: median(sorted), least: sorted[outside]!, most: sorted[length - 1 - outside]! };
 }

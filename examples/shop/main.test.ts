@@ -1,4 +1,4 @@
-// The whole example as its one command starts it: a purchase as the shop's page sends it comes to the page with the numbers.
+// An end-to-end test of the example: a purchase posted like the shop page does must appear on the dashboard.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -50,7 +50,7 @@ async function addressOf(output: NodeJS.ReadableStream): Promise<string> {
   throw new Error('the example has ended');
 }
 
-/** As soon as the page is told of any. */
+/** Resolves with the first non-empty list of best sellers. */
 async function firstSellers(page: string): Promise<PageNews['view']['sellers']> {
   const { body } = await fetch(`${page}/news`);
   let text = '';

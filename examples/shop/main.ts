@@ -1,8 +1,9 @@
-// `npm run example:shop`: a small shop whose clicks are stored, counted on a page, and kept in files.
+// `npm run example:shop`: a small shop whose clicks are stored in a topic, shown on a dashboard and archived
+// in files.
 //
-//     shop page ──┐                                        ┌──> this page's numbers (own consumer, or --search)
-//                 ├──> collector (source http) ──> clicks ──┤
-//     visitors ───┘                                        └──> archive (files, or --hdfs)
+//     shop page ──┐                                         ┌──> dashboard (own consumer, or --search)
+//                 ├──> collector (http source) ──> clicks ──┤
+//     visitors ───┘                                         └──> archive (files, or --hdfs)
 
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
@@ -32,7 +33,7 @@ const { values } = parseArgs({
 });
 const PARTITIONS = 3;
 const MINUTE_MS = 60_000;
-/** Between two looks at the numbers. */
+/** Interval between dashboard updates. */
 const NEWS_MS = 250;
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 const clicks = topic('clicks', { key: string(), value: json<ShopEvent>() });
@@ -65,7 +66,7 @@ const reader = kafka.consumer({
   from: { time: Date.now() - MINUTES * MINUTE_MS },
 });
 if (values.search === undefined) void count();
-/** What the page was told last. */
+/** The latest view sent to the dashboard. */
 let last: PageNews['view'] | undefined;
 const visitors = setInterval(sendVisitors, 1000);
 void keepTelling();
@@ -107,10 +108,10 @@ function connectorSettings(): Record<string, Record<string, unknown>> {
             'key.ignore': true,
             'template.file': join(import.meta.dirname, 'search-template.json'),
             'batch.size': 500,
-            // Everybody can send to the collector.
+            // Anyone can post to the collector, so skip invalid records.
             'errors.tolerance': 'all',
             'errors.retry.delay.max.ms': 2000,
-            // One that starts takes connections before it answers.
+            // A search engine that is starting accepts connections before it can respond.
             'read.timeout.ms': 5000,
           },
         }),
@@ -121,7 +122,7 @@ async function count(): Promise<void> {
   for await (const { value } of reader) numbers.add(parseEvent(value), Date.now());
 }
 
-/** One after the other: a search engine that is slow is not asked more and more. */
+/** Sends updates sequentially, so that queries do not pile up on a slow search engine. */
 async function keepTelling(): Promise<void> {
   for (;;) {
     await tellNews(connectors);
@@ -152,7 +153,7 @@ async function tellNews({ status }: RunningConnectors): Promise<void> {
   pages.tell(news);
 }
 
-/** Half an hour that has been, so that there is something to see at once. */
+/** Produces half an hour of history, so that the dashboard has data immediately. */
 async function pastVisitors(client: Kafka): Promise<void> {
   const now = Date.now();
   const events: ShopEvent[] = [];
@@ -168,7 +169,7 @@ async function pastVisitors(client: Kafka): Promise<void> {
   );
 }
 
-/** Visitors of this second, whose clicks are sent when they make them, as a page sends them. */
+/** Simulates this second's visitors. Each click is posted at its own time, as a browser would post it. */
 function sendVisitors(): void {
   const now = Date.now();
   const coming = visitorsAt(now, Number(values.visitors), Math.random) / 60;
@@ -179,7 +180,7 @@ function sendVisitors(): void {
 }
 
 async function post(event: ShopEvent): Promise<void> {
-  // A visitor whose connection fails is not told either.
+  // Ignore failures, as a browser beacon does.
   await fetch(collector, { method: 'POST', body: JSON.stringify(event) }).catch(() => {});
 }
 

@@ -23,6 +23,6 @@ void test('the broker ends with the program that has started it, even when that 
   owner.kill('SIGKILL');
   await closed;
   assert.equal(socket.bytesRead, 0);
-  // It still writes as it ends.
+  // The broker may still be writing while it shuts down.
   rmSync(folder, { recursive: true, force: true, maxRetries: 10, retryDelay: 200 });
 });

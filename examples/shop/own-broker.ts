@@ -1,4 +1,4 @@
-// A broker of the example's own, as `moldau serve` runs it, with its data in a folder.
+// Starts a local broker for the example by running `moldau serve`.
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -14,7 +14,8 @@ export async function startBroker(folder: string): Promise<OwnBroker> {
   const broker = spawn(
     process.execPath,
     [program, 'serve', '--listen', '127.0.0.1:0', '--data', folder],
-    // A group of its own: Ctrl-C is for us, and the broker ends behind those who use it. When the channel (ipc) breaks, it ends, too.
+    // Use a separate process group, so that Ctrl-C reaches only this process and the broker outlives its
+    // clients. The broker also exits when the IPC channel closes.
     { stdio: ['ignore', 'pipe', 'pipe', 'ipc'], detached: true },
   );
   let said = '';

@@ -1,17 +1,19 @@
-// What the dashboard is told every second.
-
 import type { ShopView } from './shop-numbers.ts';
 
+/** An update that the server pushes to the dashboard. */
 export interface PageNews {
   readonly view: ShopView;
-  /** Clicks since the start. */
+  /** Clicks stored since startup. */
   readonly stored: number;
-  /** Where they go from there. `lag`: how many have not arrived yet; `waits`: it does not answer. */
+  /**
+   * The consumers of the clicks. `lag` is the number of clicks not yet delivered, and `retrying` means that
+   * the destination is not responding.
+   */
   readonly ways: readonly {
     readonly name: 'index' | 'page' | 'archive';
     readonly lag: number;
     readonly waits: boolean;
   }[];
-  /** The view is not of now: whoever counts does not answer. */
+  /** True if the view is out of date because the search engine is not responding. */
   readonly away: boolean;
 }

@@ -1,4 +1,5 @@
-// Serves the pages, and tells them the news every second. Their TypeScript is served without its types: there is no build.
+// Serves the web pages and pushes updates to them as server-sent events. TypeScript is stripped on request,
+// so there is no build step.
 
 import { createReadStream, readFileSync } from 'node:fs';
 import { createServer, type Server, type ServerResponse } from 'node:http';
@@ -20,7 +21,7 @@ export class PageServer {
   readonly server: Server;
   readonly #readers = new Set<ServerResponse>();
 
-  /** `offer`: what the shop's page has to know. */
+  /** @param offer the collector URL and prices for the shop page */
   constructor(offer: object) {
     const charts = join(
       createRequire(import.meta.url).resolve('echarts'),

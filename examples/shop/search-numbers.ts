@@ -1,4 +1,4 @@
-// The same view, counted by a search engine: one request, whatever the number of clicks.
+// Computes the dashboard view with one aggregation query to a search engine.
 
 import { SOURCES, type Source, type Step, STEPS } from './shop-event.ts';
 import { MINUTES, type ShopView } from './shop-numbers.ts';
@@ -20,7 +20,7 @@ interface Answer {
   };
 }
 
-/** @throws when it does not answer */
+/** @throws if the search engine is unreachable or returns an error */
 export async function askSearch(url: string, now: number): Promise<ShopView> {
   const first = (Math.floor(now / MINUTE_MS) - MINUTES + 1) * MINUTE_MS;
   const visitors = { cardinality: { field: 'visitor.keyword' } };

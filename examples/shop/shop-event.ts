@@ -1,6 +1,7 @@
-// What the shop's pages send: one event for each thing that a visitor does. The topic `clicks` has them as JSON, with the visitor as key.
+// The events that the shop's pages send, one per visitor action. The topic `clicks` stores them as JSON,
+// keyed by visitor.
 
-/** In the order of a purchase. */
+/** The steps of a purchase, in order. */
 export const STEPS = ['view', 'cart', 'checkout', 'pay'] as const;
 export type Step = (typeof STEPS)[number];
 
@@ -8,7 +9,7 @@ export interface ShopEvent {
   readonly step: Step;
   readonly visitor: string;
   readonly product: string;
-  /** What is paid, in won; 0 before that. */
+  /** The amount paid in won, or 0 for steps before payment. */
   readonly amount: number;
   /** Where the visitor came from. */
   readonly source: Source;
@@ -44,7 +45,7 @@ export function parseEvent(value: Uint8Array | null): unknown {
   }
 }
 
-/** Names and pictures are in the page. Prices in won. */
+/** Prices in won. Product names and pictures are defined in the page. */
 export const PRICES: Readonly<Record<string, number>> = {
   moonjar: 128_000,
   teapot: 74_000,

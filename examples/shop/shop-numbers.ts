@@ -1,21 +1,21 @@
-// What the shop's owner wants to see of the last half hour, from the events alone: for when no search engine is there to ask.
+// Aggregates the last half hour of events in memory, for use without a search engine.
 //
-// Must stay true: memory grows with the visitors of that half hour, and forgets them with it.
+// Invariant: memory is proportional to the visitors of the last half hour. Older data is evicted.
 
 import { isShopEvent, SOURCES, type Source, type Step, STEPS } from './shop-event.ts';
 
 export const MINUTES = 30;
 const MINUTE_MS = 60_000;
 
-/** What the dashboard shows, wherever it was counted. */
+/** The data that the dashboard shows. */
 export interface ShopView {
-  /** The last one is the minute that goes on. `at`: its begin, in ms since 1970. */
+  /** The last entry is the current minute. `at` is the start of the minute, as a Unix timestamp in ms. */
   readonly minutes: readonly { readonly at: number; readonly clicks: number; readonly money: number }[];
-  /** Visitors that came that far. */
+  /** The number of visitors who reached each step. */
   readonly funnel: Readonly<Record<Step, number>>;
-  /** The most sold first. */
+  /** Best sellers first. */
   readonly sellers: readonly { readonly product: string; readonly sold: number; readonly money: number }[];
-  /** Visitors by where they came from, most first. */
+  /** Visitors per traffic source, largest first. */
   readonly sources: readonly { readonly source: Source; readonly visitors: number }[];
   readonly orders: number;
 }
@@ -36,7 +36,7 @@ interface Minute {
 export class ShopNumbers {
   readonly #minutes = new Map<number, Minute>();
 
-  /** What is no event of a shop is passed over: everybody can send to the collector. */
+  /** Ignores invalid events, because anyone can post to the collector. */
   add(event: unknown, now: number): void {
     if (!isShopEvent(event)) return;
     const at = Math.floor(Date.parse(event.at) / MINUTE_MS);

@@ -1,10 +1,10 @@
-// Visitors that behave as those of a real shop: most look at a few things and go, some buy; more come at some times than at others.
+// Simulates realistic visitors. Most view a few products and leave, some buy, and traffic comes in waves.
 
 import { PRICES, type ShopEvent, SOURCES, type Source, type Step } from './shop-event.ts';
 
-/** How often each product is looked at, beside the others: in the order of `PRICES`. */
+/** The relative popularity of each product, in the order of `PRICES`. */
 const LIKED = [6, 9, 16, 11, 8, 7, 3, 5];
-/** How visitors arrive, in the order of `SOURCES`, and how many of a hundred that look at something put it into the cart. */
+/** The relative traffic from each source, in the order of `SOURCES`. */
 const ARRIVALS = [38, 27, 17, 11, 7];
 const TEMPTED: Readonly<Record<Source, number>> = {
   search: 6,
@@ -18,7 +18,7 @@ const PAY = 0.86;
 
 export type Chance = () => number;
 
-/** All that one visitor does, from `begin` on. */
+/** Returns all events of one visitor, starting at time `begin`. */
 export function visit(begin: number, chance: Chance): readonly ShopEvent[] {
   const visitor = `v-${Math.floor(chance() * 2 ** 40).toString(36)}`;
   const source = SOURCES[pick(ARRIVALS, chance)]!;
@@ -43,14 +43,14 @@ export function visit(begin: number, chance: Chance): readonly ShopEvent[] {
   return events;
 }
 
-/** How many visitors come in a minute: waves, with a little noise. */
+/** Returns the number of visitors per minute at `time`: waves plus some noise. */
 export function visitorsAt(time: number, perMinute: number, chance: Chance): number {
   const minutes = time / 60_000;
   const wave = 1 + 0.28 * Math.sin(minutes / 4.7) + 0.14 * Math.sin(minutes / 1.9);
   return Math.max(0, perMinute * wave * (0.9 + 0.2 * chance()));
 }
 
-/** The place of a weight, chosen as often as it weighs. */
+/** Picks an index at random, with a probability proportional to its weight. */
 function pick(weights: readonly number[], chance: Chance): number {
   let left = chance() * weights.reduce((sum, each) => sum + each, 0);
   return Math.max(

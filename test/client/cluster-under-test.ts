@@ -1,12 +1,12 @@
-// The cluster that an integration test of the client works against. A test file says nothing about which one it is:
+// Provides the cluster for a client integration test. If MOLDAU_TEST_BROKERS (`host:port,...`) and
+// MOLDAU_TEST_KIND (`moldau` or `kafka`) are set, it uses that running cluster. Otherwise it starts Moldau in
+// the test process.
 //
-//   MOLDAU_TEST_BROKERS=host:port[,host:port...]  MOLDAU_TEST_KIND=moldau|kafka     one that runs already
-//   neither                                                                         our own brokers, in the test's process, gone at `close`
+// So each file can run standalone (`node --test test/client/AREA/NAME.integration.ts`), and `main.ts` can run
+// all files against both Moldau and Kafka.
 //
-// so that every file runs by itself (`node --test test/client/AREA/NAME.integration.ts`) and `main.ts` can run all of them on both.
-//
-// Must stay true: tests share a cluster and run at the same time. Whatever a test makes has a name from `uniqueName`, and no test
-// counts all topics or all groups.
+// Invariants: tests share a cluster and run concurrently. Every resource that a test creates is named with
+// `uniqueName`, and no test counts all topics or groups.
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -21,19 +21,19 @@ import { TEST_SETTINGS } from './test-settings.ts';
 
 export interface ClusterUnderTest {
   readonly kind: 'moldau' | 'kafka';
-  /** Bootstrap servers, `host:port` each. */
+  /** The bootstrap servers, as `host:port`. */
   readonly brokers: string[];
-  /** A name for a topic, a group or a transactional id that nobody else has, in this run or in an earlier one on the same cluster. */
+  /** Returns a topic, group or transactional ID name that is unique across runs on this cluster. */
   uniqueName(prefix: string): string;
-  /** Stops what was started. Harmless when called twice. */
+  /** Stops the brokers if they were started here. Idempotent. */
   close(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** Several, so that requests have to find leaders and coordinators. */
+/** Use several brokers, so that the client has to find leaders and coordinators. */
 const BROKERS = 3;
 
-/** The cluster named by the environment, else three brokers of our own over a temporary folder. */
+/** Returns the cluster from the environment, or starts three brokers in a temporary directory. */
 export async function clusterUnderTest(): Promise<ClusterUnderTest> {
   const named = process.env['MOLDAU_TEST_BROKERS'];
   if (named !== undefined && named !== '') {
@@ -71,7 +71,7 @@ function startOwn(folder: string): Promise<RunningBrokers> {
     folder,
     listen: { host: '127.0.0.1', port: 0 },
     brokers: BROKERS,
-    // What the client does is tested here; that the broker's acknowledgements survive a power cut is tested in test/crash.
+    // This suite tests the client. test/crash covers durability.
     durability: 'os',
     settings,
     logger: createLogger('error', false, clock),

@@ -1,5 +1,5 @@
-// The two clusters that the suite runs on: a Moldau of its own as a process, and Apache Kafka, one that runs or one of its own: 4.4.0, or
-// another version.
+// Starts the clusters that the suite runs against: Moldau as separate processes, or Apache Kafka (4.4.0 by
+// default).
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,11 +15,11 @@ import { KAFKA_TEST_SETTINGS, TEST_SETTINGS } from './test-settings.ts';
 
 export interface StartedCluster {
   readonly kind: 'moldau' | 'kafka';
-  /** What the run calls it: with its version where that was asked for. */
+  /** The display name, including the version if one was requested. */
   readonly name: string;
   /** `host:port[,host:port...]` */
   readonly bootstrap: string;
-  /** Stops it, if it was started here, and removes its data. */
+  /** Stops the cluster and removes its data, if it was started here. */
   end(): Promise<void>;
 }
 
@@ -43,7 +43,11 @@ export async function startMoldau(): Promise<StartedCluster> {
   return { kind: 'moldau', name: 'moldau', bootstrap: broker.bootstrap, end };
 }
 
-/** Three processes over PostgreSQL and an S3 store. @throws MissingTool */
+/**
+ * Starts three processes on PostgreSQL and S3.
+ *
+ * @throws MissingTool
+ */
 export async function startMoldauCluster(): Promise<StartedCluster> {
   const flags = ['--log-level', 'warn', ...TEST_SETTINGS.flatMap((setting) => ['--set', setting])];
   const { brokers, end } = await startCluster({ on: 'cluster', count: MOLDAU_BROKERS, flags, seed: 0 });
@@ -51,8 +55,8 @@ export async function startMoldauCluster(): Promise<StartedCluster> {
 }
 
 /**
- * @param release default: 4.4.0, with the tools of that version
- * @throws MissingTool without Java or Maven; Error when that version cannot be had
+ * @param release defaults to 4.4.0
+ * @throws MissingTool if Java or Maven is missing, or Error if the version cannot be installed
  */
 export async function startKafka(release?: KafkaRelease): Promise<StartedCluster> {
   const installation = await (release === undefined ? installKafka() : installRelease(release));
@@ -75,7 +79,7 @@ export async function startKafka(release?: KafkaRelease): Promise<StartedCluster
   return { kind: 'kafka', name, bootstrap: kafka.bootstrap, end };
 }
 
-/** A Kafka that runs already. */
+/** Wraps a Kafka cluster that is already running. */
 export function runningKafka(bootstrap: string): StartedCluster {
   return { kind: 'kafka', name: 'kafka', bootstrap, end: async () => {} };
 }

@@ -1,10 +1,10 @@
-// A clock for what is to be waited for minutes long: real time, until it is told to leap. From then on it jumps from one timer to the next, so that only
-// what is done between two timers takes time. How slow the machine is changes nothing of what is measured with it.
+// A clock for tests of long timeouts. It follows real time until `fastForward` is called, and then jumps from
+// one timer to the next. Durations measured with it do not depend on the speed of the machine.
 
 import type { Clock, Timer } from '@moldau/runtime';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 
-/** ms between two jumps, in which answers come and connections are refused. */
+/** The real time between two jumps, which lets responses and connection errors arrive. */
 const BETWEEN = 2;
 
 interface Waiting {
@@ -16,7 +16,7 @@ interface Waiting {
 export class LeapingClock implements Clock {
   readonly #real = new NodeClock({ holdsProcess: true });
   readonly #waiting = new Set<Waiting>();
-  /** ms by which this clock is before the real one. */
+  /** The number of milliseconds by which this clock is ahead of real time. */
   #ahead = 0;
   #leaping: NodeJS.Timeout | undefined;
 
@@ -42,7 +42,7 @@ export class LeapingClock implements Clock {
     this.#real.defer(callback);
   }
 
-  /** Until what it returns is disposed of. */
+  /** Fast-forwards until the returned object is disposed. */
   leap(): Disposable {
     this.#leaping = setInterval(() => {
       const [next] = [...this.#waiting].sort((a, b) => a.due - b.due);

@@ -1,4 +1,4 @@
-// `npm run test:client`: the client against brokers, ours and Apache Kafka's. See README.md.
+// `npm run test:client` tests the client against Moldau and Apache Kafka. See README.md.
 import { globSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -73,7 +73,7 @@ function filesOf(pattern: string, { only, except }: Options): string[] {
     .sort();
 }
 
-/** Runs the files, some at a time: most of the time of such a test is waiting. */
+/** Runs several files concurrently, because these tests spend most of their time waiting. */
 async function runFiles(
   files: readonly string[],
   where: string,
@@ -97,7 +97,7 @@ async function runFiles(
   await Promise.all(Array.from({ length: options.parallel }, worker));
 }
 
-/** Starts the cluster, runs all files on it, and ends it. */
+/** Starts the cluster, runs all files against it, and stops it. */
 async function runOn(
   kind: 'moldau' | 'cluster' | 'kafka',
   start: () => Promise<StartedCluster>,
@@ -125,14 +125,14 @@ async function runOn(
   }
 }
 
-/** What takes long to install, and has a limit of its own: the time of a file is for its tests. */
+/** Installs slow dependencies up front, so that they do not count toward the timeout of a test file. */
 async function installFirst(options: Options): Promise<void> {
   if (!filesOf('test/client/group/mixed-*.integration.ts', options).length) return;
   if (!options.on.some((where) => where !== 'alone')) return;
   try {
     await installJavaMembers();
   } catch (error) {
-    // The tests that need them say so themselves.
+    // The tests that need the Java members report the failure themselves.
     say(`Java members: ${error instanceof Error ? error.message : String(error)}`);
   }
 }

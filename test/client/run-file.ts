@@ -1,4 +1,4 @@
-// Runs one test file in a process of its own, on a cluster, within a time limit; its output is shown when it fails.
+// Runs one test file in its own process, with a timeout, and captures its output.
 import { spawn } from 'node:child_process';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -6,7 +6,7 @@ import type { StartedCluster } from './clusters.ts';
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
-/** How much of what a failed file printed is shown, in characters. */
+/** The maximum number of output characters to show for a failed file. */
 const SHOWN = 6000;
 
 export interface FileResult {
@@ -14,11 +14,14 @@ export interface FileResult {
   readonly passed: number;
   readonly skipped: number;
   readonly seconds: number;
-  /** Of a failed one: how it ended, and what it printed. */
+  /** The exit reason and output of a failed file. Empty on success. */
   readonly said: string;
 }
 
-/** @param file relative to the project's folder; `cluster` undefined: the file starts what it needs */
+/**
+ * @param file the path relative to the repository root
+ * @param cluster undefined if the file starts its own brokers
+ */
 export function runFile(
   file: string,
   cluster: StartedCluster | undefined,
@@ -36,7 +39,7 @@ export function runFile(
       ...named,
     },
     stdio: ['ignore', 'pipe', 'pipe'],
-    // A group of its own: the test runner starts the file as its child, and what the file starts has to end with it.
+    // Use a separate process group, so that we can also kill the child processes of the test.
     detached: true,
   });
   let output = '';
@@ -50,7 +53,7 @@ export function runFile(
     try {
       process.kill(-(child.pid ?? 0), 'SIGKILL');
     } catch {
-      // The group has ended already.
+      // The process group has already exited.
     }
   };
   const timer = setTimeout(() => {
@@ -78,7 +81,7 @@ export function runFile(
   });
 }
 
-/** A figure of the summary that node:test prints: `ℹ pass 3`. */
+/** Reads a count from the node:test summary, for example `ℹ pass 3`. */
 function figure(output: string, name: string): number {
   return Number(new RegExp(`^\\S+ ${name} (\\d+)$`, 'm').exec(output)?.[1] ?? 0);
 }

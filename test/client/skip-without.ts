@@ -1,5 +1,5 @@
-// For tests of what not every Kafka has: the brokers are asked, by ApiVersions, and without it the test is skipped and says what is missing. Nothing
-// goes by a version of Kafka.
+// Skips tests that need an API version that the brokers lack. Support is detected with ApiVersions, never
+// from the Kafka release number.
 import type { TestContext } from 'node:test';
 import { openCluster } from '@moldau/client/cluster/open-cluster.ts';
 import { APIS } from '@moldau/protocol';
@@ -9,12 +9,12 @@ import {
   newApiVersionsRequest,
 } from '@moldau/protocol/generated/api-versions.ts';
 
-/** An API by name, and the version of it that the test cannot do without. */
+/** The minimum version that a test needs, by API name. */
 export type Needs = Readonly<Record<string, number>>;
 
 const API = { request: apiVersionsRequest, response: apiVersionsResponse };
 
-/** The highest version of each API, by its name, that a broker speaks. */
+/** Returns the highest version that a broker supports, by API name. */
 export async function highestVersions(brokers: readonly string[]): Promise<ReadonlyMap<string, number>> {
   await using cluster = openCluster({ brokers: [...brokers] });
   const { message } = await cluster.request('any', API, newApiVersionsRequest(), { maxVersion: 2 });
@@ -23,7 +23,10 @@ export async function highestVersions(brokers: readonly string[]): Promise<Reado
   );
 }
 
-/** Whether the test is skipped: `if (await skipWithout(t, under.brokers, { ListTransactions: 0 })) return;` */
+/**
+ * Skips the test and returns true if an API is missing: `if (await skipUnlessSupported(t, brokers, {
+ * ListTransactions: 0 })) return;`
+ */
 export async function skipWithout(
   t: TestContext,
   brokers: readonly string[],

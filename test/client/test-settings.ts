@@ -1,5 +1,5 @@
-// What a cluster under test is set to, ours and Kafka's, so that tests need not wait: a group starts at once, and session time-outs
-// may be short.
+// Broker configs that speed up tests on both Moldau and Kafka: no initial rebalance delay, and short session
+// timeouts.
 export const TEST_SETTINGS: readonly string[] = [
   'group.initial.rebalance.delay.ms=0',
   'group.min.session.timeout.ms=100',
@@ -7,7 +7,7 @@ export const TEST_SETTINGS: readonly string[] = [
   'group.consumer.min.heartbeat.interval.ms=50',
 ];
 
-/** Of Kafka alone: one node has to do for what is replicated three times by default. */
+/** Additional configs for a single-node Kafka, whose internal topics default to three replicas. */
 export const KAFKA_TEST_SETTINGS: readonly string[] = [
   ...TEST_SETTINGS,
   'share.coordinator.state.topic.replication.factor=1',

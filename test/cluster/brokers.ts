@@ -1,4 +1,6 @@
-// The brokers of a run: processes of one broker each over shared services, or, embedded, one process with all of them over its own folder.
+// Starts the brokers for a cluster test. In cluster mode, each broker is a separate process that uses the
+// shared PostgreSQL and S3 services. In embedded mode, one process runs all brokers on a local data
+// directory.
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { BrokerProcess } from '../crash/broker-process.ts';
@@ -7,21 +9,23 @@ import { Routes } from './routes.ts';
 import type { Services } from './services.ts';
 
 export interface BrokersOptions {
-  /** Undefined: embedded. */
+  /** Undefined in embedded mode. */
   readonly services: Services | undefined;
-  /** Embedded: what starts another broker than Moldau, as BrokerProcess takes it. */
+  /**
+   * Embedded mode only: a command that starts a broker other than Moldau. See BrokerProcess for the format.
+   */
   readonly command?: string | undefined;
   readonly count: number;
-  /** Gets a data folder and a log for each process. */
+  /** Directory that receives a data directory and a log file for each process. */
   readonly folder: string;
-  /** Further ones of `moldau serve`. */
+  /** Additional flags for `moldau serve`. */
   readonly flags: readonly string[];
   readonly seed: number;
 }
 
 export class Brokers {
   readonly processes: readonly BrokerProcess[];
-  /** Of each process; none when embedded. */
+  /** The service proxies of each process. Empty in embedded mode. */
   readonly routes: readonly Routes[];
 
   private constructor(processes: readonly BrokerProcess[], routes: readonly Routes[]) {
@@ -46,7 +50,7 @@ export class Brokers {
     await mkdir(folder, { recursive: true });
     const brokers = new Brokers(processes, routes);
     try {
-      // All at once: the first makes the schema, whoever that is.
+      // Start the processes concurrently, so that they race to create the schema.
       await Promise.all(processes.map((process) => process.start()));
     } catch (error) {
       await brokers.end();
@@ -59,7 +63,7 @@ export class Brokers {
     return this.processes.map(({ bootstrap }) => bootstrap).join(',');
   }
 
-  /** The last that each of them said. */
+  /** The tail of each process's log. */
   get log(): string {
     return this.processes.map(({ log }, i) => `broker ${i}: ${log.slice(-1500)}`).join('\n');
   }

@@ -1,4 +1,5 @@
-// What is done to a cluster under load, and how long its clients may be without it then.
+// Defines the faults that are injected into a cluster under load, and the outage that clients may see for
+// each.
 import { availableParallelism } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
@@ -6,17 +7,17 @@ import type { BrokerProcess } from '../crash/broker-process.ts';
 import type { Brokers } from './brokers.ts';
 import type { Services } from './services.ts';
 
-/** How long a broker that says nothing keeps its partitions: the default of the cluster. */
+/** How long an unresponsive broker keeps its partitions. Matches the cluster's default lease. */
 const LEASE_MS = 6000;
-/** An outage ends so long after the lease at the latest. */
+/** Maximum time from lease expiry to the end of the outage. */
 const TAKE_OVER_MS = 5000;
 export const OUTAGE_MS: number = LEASE_MS + TAKE_OVER_MS;
 /**
- * A planned stop hands over within a second. Where the brokers, the services and the clients share a few cores, the process that starts again takes them from
- * all others for longer than that.
+ * A graceful shutdown hands over partitions within a second. The limit is higher on machines with few cores,
+ * where the restarting process starves the other brokers, the services and the clients of CPU.
  */
 export const HAND_OVER_MS = availableParallelism() < 6 ? 4000 : 1000;
-/** Long enough for others to take over from whoever is away. */
+/** Long enough for the partitions of an unavailable broker to fail over. */
 const AWAY_MS = 9000;
 const SETTLED_MS = 2500;
 
@@ -24,25 +25,25 @@ export interface Scene {
   readonly brokers: Brokers;
   readonly services: Services | undefined;
   readonly random: SeededRandom;
-  /** Somebody reads everything from the beginning, once. */
+  /** Runs a consumer that reads all records once, from the beginning. */
   readonly catchUp: () => Promise<void>;
 }
 
 export interface Fault {
   readonly name: string;
-  /** Whether it can happen to one process with all brokers in it. */
+  /** Whether the fault also applies in embedded mode. */
   readonly embedded?: true;
-  /** In the short form, too. */
+  /** Whether the fault is included in `--short` runs. */
   readonly short?: true;
-  /** Can happen once, and is the last. */
+  /** Whether the fault can be injected only once. Such a fault runs last. */
   readonly last?: true;
-  /** The longest pause that clients may see, in ms; default: OUTAGE_MS. */
+  /** The longest pause that clients may see, in ms. Default: OUTAGE_MS. */
   readonly limitMs?: number;
-  /** Clients may not be told of errors. */
+  /** Whether any error seen by a client is a violation. */
   readonly silent?: true;
   /**
-   * Resolves when nothing is wrong any more but what has to recover; to how long a service was away that nothing takes over from, in ms: clients
-   * may be without the cluster for so much longer.
+   * Injects the fault and resolves once it is removed. The cluster may still be recovering. If a service with
+   * no standby was down, resolves to its downtime in ms, which is added to the allowed outage.
    */
   readonly strike: (scene: Scene) => Promise<number | void>;
 }
@@ -87,7 +88,7 @@ export const FAULTS: readonly Fault[] = [
   {
     name: 'hiccup',
     async strike(scene) {
-      // Around the lease: somebody may just have begun to take over.
+      // Pause for about one lease, so that the broker may resume just after failover has started.
       const broker = some(scene);
       broker.pause();
       await delay(LEASE_MS - 2000 + scene.random.integer(3000));
@@ -100,7 +101,7 @@ export const FAULTS: readonly Fault[] = [
     silent: true,
     limitMs: HAND_OVER_MS,
     async strike({ brokers }) {
-      // One after the other, each when the one before is at work again: as whoever restarts brokers in turn does.
+      // Rolling restart: stop each broker only after the previous one is serving again.
       for (const broker of brokers.processes) {
         await broker.stop();
         await delay(SETTLED_MS);
@@ -146,7 +147,7 @@ export const FAULTS: readonly Fault[] = [
     },
   },
   {
-    // No fault, but others must not feel it.
+    // Not a fault, but a catch-up read must not affect other clients.
     name: 'catch-up',
     embedded: true,
     strike: ({ catchUp }) => catchUp(),

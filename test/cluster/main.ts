@@ -1,4 +1,5 @@
-// `npm run test:cluster`: brokers on PostgreSQL and an S3 store lose nothing and go on, whatever is done to them. See README.md.
+// `npm run test:cluster`: verifies that brokers on PostgreSQL and S3 lose no data and stay available under
+// injected faults. See README.md.
 import { parseArgs } from 'node:util';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { isToleratedGap } from '../interop/missing-tool.ts';
@@ -95,7 +96,9 @@ async function run(options: Options): Promise<readonly string[]> {
   return trial.violations;
 }
 
-/** All faults in an order of chance, again and again until the time is over; what can happen once comes at the end. */
+/**
+ * Injects the faults in random order until the time is up. Faults that can occur only once run at the end.
+ */
 async function strikeAll(trial: Trial, options: Options, random: SeededRandom): Promise<void> {
   const last = options.faults.filter((fault) => fault.last);
   const others = options.faults.filter((fault) => !fault.last);
@@ -164,5 +167,5 @@ async function main(): Promise<number> {
   return violations.length === 0 ? 0 : 1;
 }
 
-// Not when nothing is left to do: a connection that somebody has forgotten must not hold up the suites behind this one.
+// Exit explicitly, so that a leaked connection cannot block the suites that run next.
 process.exit(await main());

@@ -1,4 +1,4 @@
-// The way of one broker to the services that it relies on, which can fail by itself:
+// Proxies between one broker and its services, so that each broker's network path can fail independently:
 //
 //   broker ==> proxy ==> PostgreSQL's primary
 //          ==> proxy ==> its standby
@@ -8,7 +8,7 @@ import { BUCKET, type Services } from './services.ts';
 
 const DATABASE = 'postgres';
 const SLOW_MS = [20, 120] as const;
-/** Longer than any fault lasts: `mend` ends it. */
+/** Longer than any fault lasts. `restore` ends the black hole. */
 const FOR_EVER_MS = [600_000, 600_000] as const;
 
 export class Routes {
@@ -28,7 +28,7 @@ export class Routes {
     return new Routes(proxies.slice(0, 2), proxies[2] as FlakyProxy);
   }
 
-  /** What `moldau serve` is told. */
+  /** Flags that point `moldau serve` at the proxies. */
   get flags(): string[] {
     const hosts = this.#postgres.map(({ port }) => `127.0.0.1:${port}`).join(',');
     const cluster = `postgres://postgres@${hosts}/${DATABASE}`;
@@ -36,12 +36,12 @@ export class Routes {
     return ['--cluster', cluster, '--bucket', `s3://${BUCKET}`, '--s3-endpoint', endpoint];
   }
 
-  /** Connections that are open are cut; new ones work. */
+  /** Closes open connections. New connections succeed. */
   cut(): void {
     for (const proxy of this.#all) proxy.cutAll();
   }
 
-  /** All connections, those that are made from now on too, meet this until `mend`. */
+  /** Applies the fault to all current and future connections until `restore` is called. */
   spoil(fate: Exclude<Fate, 'none' | 'half-close'>): void {
     const shares = {
       cut: fate === 'cut' ? 1 : 0,

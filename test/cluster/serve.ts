@@ -1,5 +1,7 @@
-// `node tools/run.mjs test/cluster/serve.ts [--brokers 3] [--set KEY=VALUE]...`: a cluster to try things on, until it is interrupted or its standard input
-// ends: three processes over a PostgreSQL and an S3 store of their own. Says "READY host:port,..." as one broker does.
+// `node tools/run.mjs test/cluster/serve.ts [--brokers 3] [--set KEY=VALUE]...`
+//
+// Runs a cluster for manual testing: three processes with a private PostgreSQL and S3 store. Prints "READY
+// host:port,..." as a single broker does, and runs until it is interrupted or stdin closes.
 import { parseArgs } from 'node:util';
 import { startCluster } from './start-cluster.ts';
 

@@ -1,8 +1,8 @@
-// PostgreSQL with a synchronous standby and an S3 store that may be killed: real ones, by the scripts of ../shared/services (or MOLDAU_SHARED), on
-// ports and in a folder of their own.
+// Runs a real PostgreSQL with a synchronous standby and a real S3 store, on private ports and in a private
+// directory. Tests can kill either. Uses the scripts in ../shared/services (or MOLDAU_SHARED).
 //
 //   primary == every commit waits for ==> standby
-//   kill primary, promote standby         once in the life of the services: the old primary must not come back
+//   kill primary, promote standby         at most once per instance: the old primary must not restart
 import { execFile, execFileSync } from 'node:child_process';
 import { existsSync, rmSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, readFile, rm, symlink } from 'node:fs/promises';
@@ -20,21 +20,24 @@ import { findCommand, MissingTool } from '../interop/missing-tool.ts';
 
 const run = promisify(execFile);
 
-/** Installing included. */
+/** Includes installation time. */
 const SCRIPT_LIMIT_MS = 300_000;
 const KEYS = { S3_ACCESS_KEY: 'access', S3_SECRET_KEY: 'secretsecret' } as const;
-/** Not the one that the script makes: the first broker does. */
+/** Differs from the bucket that the script creates, so that the first broker has to create it. */
 export const BUCKET = 'moldau';
 const DATABASE = 'postgres';
 const SCHEMA = 'moldau';
-/** Sixteen of them are kept for standbys, the others are used again. */
+/** PostgreSQL retains 16 WAL files for standbys and recycles the rest. */
 const WARM_WAL_FILES = 32;
 
-/** The store takes this port, the next three, and each of them 10,000 further up. */
+/** Port offsets. The S3 store uses four consecutive ports, and the same four plus 10,000. */
 const STORE_PORTS = [0, 1, 2, 3] as const;
 const STORE_PORTS_AGAIN = 10_000;
 
-/** Where the scripts lie. @throws MissingTool where there are none, or they cannot work */
+/**
+ * Returns the directory of the service scripts.
+ * @throws MissingTool if the scripts are missing or cannot run on this machine
+ */
 export function serviceScripts(): string {
   const scripts = join(process.env['MOLDAU_SHARED'] ?? resolve(root, '..', 'shared'), 'services');
   if (!existsSync(join(scripts, 'postgres.sh')))
@@ -68,7 +71,7 @@ export class Services {
   static async start({ store = true, standby = true } = {}): Promise<Services> {
     const scripts = serviceScripts();
     const folder = await mkdtemp(join(tmpdir(), 'moldau-services-'));
-    // PostgreSQL runs as another user.
+    // PostgreSQL runs as a different user.
     await chmod(folder, 0o755);
     await installStore(scripts, folder);
     const services = new Services(scripts, folder, await freePorts(2), await freeStorePort());
@@ -85,7 +88,7 @@ export class Services {
     return services;
   }
 
-  /** What S3 clients take from their environment. */
+  /** Environment variables for S3 clients. */
   get credentials(): Record<string, string> {
     return {
       AWS_ACCESS_KEY_ID: KEYS.S3_ACCESS_KEY,
@@ -106,7 +109,7 @@ export class Services {
     if (command === 'promote') this.#promoted = true;
   }
 
-  /** SIGKILL. */
+  /** Kills the S3 store with SIGKILL. */
   killStore(): Promise<void> {
     return this.#script('s3', 'stop');
   }
@@ -116,8 +119,8 @@ export class Services {
   }
 
   /**
-   * SIGKILL for the primary; its standby takes over. Before that the standby stands still for `stallMs`: what is acknowledged meanwhile it does not have,
-   * so nothing may be.
+   * Kills the primary with SIGKILL and promotes the standby. The standby is first paused for `stallMs`. It
+   * misses all commits during that time, so brokers must not acknowledge any of them.
    */
   async failOver(stallMs: number): Promise<void> {
     const standby = await this.#standbyProcesses();
@@ -128,7 +131,7 @@ export class Services {
     await this.postgres('promote');
   }
 
-  /** Its first process, and that one's children. */
+  /** Returns the PIDs of the standby's postmaster and its children. */
   async #standbyProcesses(): Promise<number[]> {
     const file = await readFile(join(this.#folder, 'postgres', 'replica', 'postmaster.pid'), 'utf8');
     const first = Number(file.split('\n')[0]);
@@ -142,14 +145,14 @@ export class Services {
     ];
   }
 
-  /** Rows of a query to whoever is the primary, columns separated by tabs. */
+  /** Runs a query on the current primary and returns its rows. */
   query(sql: string): Promise<string[][]> {
     return this.#queryAt(this.#promoted ? this.standbyPort : this.primaryPort, sql);
   }
 
   /**
-   * Gives both servers files of their write-ahead log to use again, as any has that has worked beyond a checkpoint. A new one makes each file of 16 MB in the
-   * middle of a commit, and its standby does the same after it.
+   * Gives both servers WAL files to recycle, as on any server that has passed a checkpoint. A fresh primary
+   * creates each 16 MB file during a commit, and the standby then does the same.
    */
   async warmUpPostgres(): Promise<void> {
     const nextFile = `select pg_logical_emit_message(true, 'warm-up', ''), pg_switch_wal()`;
@@ -173,7 +176,7 @@ export class Services {
       '-AtF',
       '\t',
     ];
-    // The cluster's tables have a schema of their own.
+    // The cluster's tables are in a separate schema.
     const env = { ...process.env, PGOPTIONS: `-c search_path=${SCHEMA}` };
     const { stdout } = await run('psql', [...args, '-c', sql], { env, maxBuffer: 256 * 1024 * 1024 });
     return stdout
@@ -182,7 +185,7 @@ export class Services {
       .map((line) => line.split('\t'));
   }
 
-  /** Everything in the bucket. */
+  /** Lists all objects in the bucket. */
   async objects(): Promise<StoredObject[]> {
     const store = await openBucket({
       clock: new NodeClock(),
@@ -202,7 +205,7 @@ export class Services {
     return all;
   }
 
-  /** Stops both and deletes their data. */
+  /** Stops both services and deletes their data. */
   async end(): Promise<void> {
     await Promise.allSettled([this.#script('s3', 'clean'), this.#script('postgres', 'clean')]);
     await rm(this.#folder, { recursive: true, force: true });
@@ -229,7 +232,7 @@ export class Services {
     }
   }
 
-  /** For a run that ends before its time: nothing may go on behind it. */
+  /** Synchronous cleanup on process exit, so that an aborted run leaves no services running. */
   #stopNow(): void {
     if (!existsSync(this.#folder)) return;
     for (const name of ['s3', 'postgres']) {
@@ -239,14 +242,14 @@ export class Services {
           stdio: 'ignore',
         });
       } catch {
-        // It did not run.
+        // The service was not running.
       }
     }
     rmSync(this.#folder, { recursive: true, force: true });
   }
 }
 
-/** Installs the store once for all runs: started over and over, its data is another one each time. */
+/** Installs the S3 store once for all runs. Each run uses a separate data directory. */
 async function installStore(scripts: string, folder: string): Promise<void> {
   const installed = join(cacheFolder, 'services');
   await installOnce('services', installed, [join(scripts, 's3.sh')], async () => {
@@ -258,7 +261,7 @@ async function installStore(scripts: string, folder: string): Promise<void> {
   await symlink(join(installed, 's3', 'venv'), join(folder, 's3', 'venv'));
 }
 
-/** The first of the ports that a store takes. */
+/** Finds free ports for an S3 store and returns the first. */
 export async function freeStorePort(): Promise<number> {
   for (;;) {
     const first = (await freePorts(STORE_PORTS.length)) - STORE_PORTS_AGAIN;

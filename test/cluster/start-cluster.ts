@@ -1,5 +1,5 @@
-// A cluster for any suite: three processes of one broker each, over a PostgreSQL and an S3 store of their own. One process with three brokers in it is
-// the same, embedded.
+// Starts a cluster for any suite: three single-broker processes with a private PostgreSQL and S3 store. In
+// embedded mode, one process runs all three brokers.
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ const ENDED_WELL = 'ended with status 0';
 export interface ClusterChoice {
   readonly on: Engine;
   readonly count: number;
-  /** Further ones of `moldau serve`. */
+  /** Additional flags for `moldau serve`. */
   readonly flags: readonly string[];
   readonly seed: number;
   /** See BrokersOptions. */
@@ -26,15 +26,15 @@ export interface ClusterChoice {
 
 export interface TestCluster {
   readonly brokers: Brokers;
-  /** Undefined: embedded. */
+  /** Undefined in embedded mode. */
   readonly services: Services | undefined;
-  /** Has the data folders and the logs. */
+  /** Contains the data directories and the logs. */
   readonly folder: string;
-  /** Ends everything; the folder is removed, too, unless somebody wants to look at it. */
+  /** Stops everything and removes the directory, unless the caller asks to keep it. */
   readonly end: (keepFolder?: boolean) => Promise<void>;
 }
 
-/** @throws MissingTool where PostgreSQL and the store cannot be started */
+/** @throws MissingTool if PostgreSQL or the S3 store cannot be started */
 export async function startCluster(choice: ClusterChoice): Promise<TestCluster> {
   const services = choice.on === 'cluster' ? await Services.start() : undefined;
   const folder = await mkdtemp(join(tmpdir(), 'moldau-cluster-'));
@@ -53,7 +53,7 @@ export async function startCluster(choice: ClusterChoice): Promise<TestCluster> 
   return { brokers, services, folder, end };
 }
 
-/** In the place of one broker that is killed: each time another of the processes. */
+/** Starts a cluster for suites that kill and restart one broker. Each kill targets the next process. */
 export async function startClusterAsBroker(flags: readonly string[]): Promise<TestedBroker> {
   const { brokers, end } = await startCluster({ on: 'cluster', count: 3, flags, seed: 0 });
   const { processes } = brokers;
@@ -74,7 +74,7 @@ export async function startClusterAsBroker(flags: readonly string[]): Promise<Te
   return { bootstrap: brokers.bootstrap, process, end };
 }
 
-/** In the place of one broker that has to live through a suite. */
+/** Starts a cluster for suites that need one broker to stay up throughout. */
 export async function startClusterAsMoldau(flags: readonly string[]): Promise<MoldauProcess> {
   const begun = performance.now();
   const { brokers, end } = await startCluster({ on: 'cluster', count: 3, flags, seed: 0 });

@@ -1,16 +1,16 @@
-// What a cluster keeps while it is under load: rows and sizes of all tables, and of the bucket. Both have to stay bounded where the data itself does not
-// grow, and an object that no row names has to go.
+// Samples the row count and size of each table and of the bucket while the cluster is under load. Storage
+// must stay bounded unless the data grows, and unreferenced objects must be deleted.
 import { setTimeout as delay } from 'node:timers/promises';
 import type { StoredObject } from '@moldau/runtime';
 import type { Services } from './services.ts';
 
 const EVERY_MS = 15_000;
-/** Rows of the table that is printed. */
+/** Number of samples in the printed table. */
 const SHOWN = 12;
 
 interface Sample {
   readonly seconds: number;
-  /** By table, and `bucket`. */
+  /** Keyed by table name, plus `bucket`. */
   readonly counts: ReadonlyMap<string, { readonly rows: number; readonly bytes: number }>;
 }
 
@@ -23,13 +23,13 @@ const TABLES = `
 const OBJECTS = `select id, exists (select from batches where object_id = id) from objects`;
 /** Longer than the default deletion grace period. */
 const HOURS_PASS = `update objects set since = since - interval '25 hours'`;
-/** It takes two sweeps, and each process sweeps every 90 s at least. */
+/** Deletion takes two garbage collection passes, and each process runs a pass at least every 90 s. */
 const SWEPT_WITHIN_MS = 240_000;
 const SWEEP_LOOK_MS = 2_000;
 
 interface BucketObject {
   readonly key: string;
-  /** Undefined: it has no row. */
+  /** Undefined if the object has no row. */
   readonly isNeeded: boolean | undefined;
 }
 
@@ -45,7 +45,7 @@ export class StorageWatch {
     this.#over = this.#watch();
   }
 
-  /** Resolves to all samples as a table. */
+  /** Stops sampling and returns the samples as a table. */
   async stop(): Promise<string> {
     this.#stop.abort();
     await this.#over;
@@ -54,8 +54,8 @@ export class StorageWatch {
   }
 
   /**
-   * What lies in the bucket though nothing needs it, and will not go: in words.
-   * @param awaitsSweep it is seen that the brokers take away each object that is not needed now
+   * Reports unreferenced objects that will never be deleted.
+   * @param awaitsGc also verify that the brokers delete every object that is currently unreferenced
    */
   async orphans(
     awaitsSweep: boolean,
@@ -90,8 +90,8 @@ export class StorageWatch {
   }
 
   async #bucket(): Promise<readonly BucketObject[]> {
-    // First the bucket: an object has its row before it is written, and until after it is gone.
-    // The ownership records and the config encryption key are permanent, and have no row.
+    // List the bucket first. An object's row is inserted before the upload and removed after the deletion.
+    // The ownership records and the config encryption key are permanent and have no row.
     const objects = (await this.#services.objects()).filter(
       ({ key }) => !/^(cluster|owner|keys)\//.test(key),
     );
@@ -103,7 +103,7 @@ export class StorageWatch {
   async #watch(): Promise<void> {
     const { signal } = this.#stop;
     while (!signal.aborted) {
-      // PostgreSQL or the store may be away just now.
+      // PostgreSQL or the S3 store may be down.
       await this.#look().catch(() => {});
       await delay(EVERY_MS, undefined, { signal }).catch(() => {});
     }

@@ -1,4 +1,5 @@
-// One run under load: faults one after the other, how long clients were without the cluster for each, and the history of it all.
+// One test run under load. Injects faults one at a time, measures the outage that each causes, and records
+// the history.
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from '@moldau/client';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
@@ -19,28 +20,28 @@ export interface TrialOptions {
   readonly rate: number;
   readonly random: SeededRandom;
   readonly folder: string;
-  /** Each fault once; pauses are told and not judged. */
+  /** Injects each fault once. Pauses are reported but not checked. */
   readonly short: boolean;
   readonly say: (line: string) => void;
 }
 
-/** What one fault did to clients. */
+/** The effect of one fault on clients. */
 export interface Outcome {
   readonly fault: string;
-  /** The longest time that a partition took no record, and that nobody was given one of it, in ms. */
+  /** The longest time that any partition accepted no write, in ms. `readMs` is the same for reads. */
   readonly writeMs: number;
   readonly readMs: number;
-  /** What clients were told of. */
+  /** Number of errors that clients saw. */
   readonly errors: number;
 }
 
-/** What the table calls the time without any. */
+/** Table label for periods without a fault. */
 export const NO_FAULT = 'none';
 
 const PARTITIONS = 6;
-/** Before and between faults everybody has to get through, within this time: nobody may stay stuck. In ms. */
+/** Every client must make progress within this time, both before the first fault and after each fault. */
 const RECOVERY_LIMIT_MS = 60_000;
-/** Quiet between two faults, in ms. */
+/** Quiet period between two faults. */
 const QUIET_MS = 1500;
 const LOOK_MS = 100;
 
@@ -51,9 +52,9 @@ export class Trial {
   readonly #options: TrialOptions;
   readonly #writes = new Pauses();
   readonly #reads = new Pauses();
-  /** By client and what it does: each of them has to go on, not just somebody. */
+  /** Keyed by client and role, because every writer and reader must make progress. */
   readonly #clients = new Pauses();
-  /** The longest pauses while nothing was wrong: what a busy machine does is no fault of the cluster. In ms. */
+  /** The longest pauses without a fault, in ms. Added to the limits to allow for a busy machine. */
   #usual = { writeMs: 0, readMs: 0 };
   #errors: string[] = [];
   #late = 0;
@@ -64,7 +65,7 @@ export class Trial {
     this.#options = options;
   }
 
-  /** Makes the topics and starts the clients; resolves when all of them get through. */
+  /** Creates the topics and starts the clients. Resolves once all clients make progress. */
   async begin(): Promise<void> {
     const { brokers, clients } = this.#options;
     const { bootstrap } = brokers;
@@ -93,7 +94,7 @@ export class Trial {
     await this.#rest();
   }
 
-  /** Nothing is wrong for a while. */
+  /** Runs without faults for a while and updates the baseline. */
   async #rest(): Promise<void> {
     this.#beginPauses();
     await delay(QUIET_MS);
@@ -131,7 +132,10 @@ export class Trial {
     await this.#rest();
   }
 
-  /** What clients noticed. Not in the short form: where it runs in turn with all other suites, a pause says more about the machine. */
+  /**
+   * Checks the pauses and errors that clients saw. Skipped with `--short`, which runs among other suites,
+   * where pauses mostly reflect machine load.
+   */
   #judge(fault: Fault, awayMs: number, write: Pause, read: Pause): void {
     const errors = this.#errors.length;
     const limitMs = (fault.limitMs ?? OUTAGE_MS) + awayMs;
@@ -149,7 +153,7 @@ export class Trial {
       );
   }
 
-  /** Somebody comes late and reads everything there is. */
+  /** Runs a late consumer that reads all existing records. */
   async #catchUp(): Promise<void> {
     const { installed, brokers } = this.#options;
     this.#late += 1;
@@ -158,10 +162,10 @@ export class Trial {
     );
   }
 
-  /** Ends the load, reads everything once more and judges. */
+  /** Stops the load, reads all records again and checks the history. */
   async end(): Promise<void> {
     const { brokers, installed, clients, say } = this.#options;
-    // Whoever does not end is a violation; what all were told is judged all the same.
+    // A writer that fails to stop is a violation, but the history is still checked.
     await this.#load?.stopWriting().catch((error: Error) => this.violations.push(error.message));
     const behind = (): ClientName[] => clients.filter((client) => this.history.unseenBy(client) > 0);
     for (const begun = Date.now(); behind().length > 0 && Date.now() - begun < RECOVERY_LIMIT_MS;)
@@ -208,7 +212,7 @@ export class Trial {
     }
   }
 
-  /** Waits until every partition and every client has got through again. */
+  /** Waits until every partition and every client has made progress again. */
   async #recover(fault: Fault): Promise<void> {
     const since = Date.now();
     const stuck = (): string[] =>

@@ -1,4 +1,5 @@
-// Looks at high watermarks and committed offsets all the time, as a client that follows the leaders does, and hands what it sees to the history: they may only grow.
+// Polls high watermarks and committed offsets from the current leaders and records them in the history, which
+// checks that they never decrease.
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Kafka } from '@moldau/client';
 import { listOffsetsOnce } from '@moldau/client/consumer/position/list-offsets.ts';
@@ -20,7 +21,7 @@ export class OffsetWatch {
   readonly #kafka: Kafka;
   readonly #stop = new AbortController();
   readonly #over: Promise<unknown>;
-  /** Answers that were held against each other. */
+  /** Number of offsets observed. */
   sights = 0;
 
   constructor(options: WatchOptions) {
@@ -43,7 +44,7 @@ export class OffsetWatch {
     await this.#kafka.close();
   }
 
-  /** What fails is asked again: that somebody cannot be reached is seen by others. */
+  /** Polls until stopped. Errors are ignored because the load clients already detect outages. */
   async #again(look: () => Promise<void>): Promise<void> {
     while (!this.#stop.signal.aborted) {
       await look().catch(() => {});
@@ -73,7 +74,8 @@ export class OffsetWatch {
     const told = Date.now();
     for (const topic of topics) {
       for (let partition = 0; partition < partitions; partition++) {
-        // One that is left out has none: as if it had gone back to the beginning.
+        // A missing partition has no committed offset. Treat it as 0, so that a lost commit shows as a
+        // decrease.
         const value =
           committed.find((one) => one.topic === topic && one.partition === partition)?.offset ?? 0;
         this.sights += 1;

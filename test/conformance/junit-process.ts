@@ -27,7 +27,7 @@ import { TestBrokers, type Target } from './test-brokers.ts';
 /** Ports that one JVM's brokers cycle through, so that leaked clients do not reach the next test's brokers. */
 export const PORTS_PER_JVM = 30;
 
-/** Ends a test that hangs. The longest timeout in Apache's tests is 150 seconds. */
+/** Timeout for a test that hangs. The longest timeout in Apache's tests is 150 seconds. */
 const TEST_LIMIT_MS = 240_000;
 const MAX_LOG_LINES = 2000;
 const JVM_OPTIONS = ['-Xmx1500m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];

@@ -6,7 +6,7 @@ export interface TestResult {
   readonly test: string;
   /** The stack trace. Empty if the test passed. */
   readonly failure: string;
-  /** A broker exited on its own during the test. */
+  /** Whether a broker exited unexpectedly during the test. */
   readonly crashed: boolean;
 }
 

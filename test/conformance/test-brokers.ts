@@ -14,14 +14,14 @@ export type Target =
 export interface TestBrokersOptions {
   readonly target: Target;
   readonly count: number;
-  /** `key=value` each. */
+  /** Broker configs as `key=value`. */
   readonly configs: readonly string[];
   readonly firstPort: number;
   /** Receives the logs, which outlive the brokers. */
   readonly directory: string;
 }
 
-/** What the tests were calibrated with on Kafka. A test's own properties override them. */
+/** The configs with which the tests were calibrated on Kafka. A test's own properties override them. */
 const DEFAULT_CONFIGS = [
   'group.initial.rebalance.delay.ms=0',
   'group.min.session.timeout.ms=100',
@@ -52,7 +52,7 @@ export class TestBrokers {
     return this.#processes.map(({ bootstrap }) => bootstrap).join(',');
   }
 
-  /** Whether a broker exited on its own. Final after destroy(). */
+  /** Whether a broker exited unexpectedly. Final after destroy(). */
   get hasCrashed(): boolean {
     return this.#hasCrashed;
   }

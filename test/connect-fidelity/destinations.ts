@@ -30,7 +30,7 @@ export interface Destinations extends AsyncDisposable {
   /** Returns the configs of a sink that writes to `name`, which must be lower-case letters, digits and `_`. */
   config(sink: Sink, name: string): Readonly<Record<string, unknown>>;
   locate(sink: Sink, name: string): Location;
-  /** Counts the stored records with a reader that we did not write. */
+  /** Counts the stored records with an independent reader. */
   count(sink: Sink, name: string): Promise<number>;
   /** Runs a script of this directory with pyarrow and fastavro, and returns its output. */
   python(script: string, ...args: readonly string[]): Promise<string>;

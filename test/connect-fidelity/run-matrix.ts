@@ -1,9 +1,10 @@
-// Sends samples of every type through every converter, a broker and every sink, and judges what was stored.
+// Sends samples of every type through every converter, a broker and every sink, and checks what was stored.
 //
 //     sample ─> converter ─> topic ─> converter ─> sink ─> destination ─> readers.py ─> compare.py
 //
 // Invariants: every record is either stored exactly once with its exact value, or is in the dead-letter queue
-// with an error that blames the record. The only exception is a schemaless value that PostgreSQL converts to the
+// with an error that blames the record. The only exception is a schemaless value that PostgreSQL converts to
+// the
 // type of an existing column, which is reported as such. Anything else is a violation.
 
 import { writeFileSync } from 'node:fs';
@@ -49,7 +50,7 @@ export interface Outcome {
 interface Sample {
   readonly type: string;
   readonly boundary: boolean;
-  /** Each type has its own field, so that one table, index or file can hold all types. */
+  /** Each type has a separate field, so that one table, index or file can hold all types. */
   readonly field: string;
   readonly schema: DataSchema | undefined;
   readonly value: unknown;
@@ -68,7 +69,7 @@ interface Route {
 interface Encoded {
   readonly topic: string;
   readonly route: Route;
-  /** The samples that the converter wrote. The index is the offset and the id. */
+  /** The samples that the converter wrote. The index is both the offset and the ID. */
   readonly sent: readonly Sample[];
   /** For compare.py, as JSON text. */
   readonly inputs: readonly string[];
@@ -138,7 +139,7 @@ function createRoutes({ seed, randomValues }: MatrixOptions, registryUrl: string
   const boundary = ROWS.flatMap(({ name: type, schema, values }, at) =>
     values.map((value) => ({ type, boundary: true, field: `v${at}`, schema, value })),
   );
-  // Avro and Protobuf rename other field names, which the comparison would take for a loss.
+  // Avro and Protobuf would rename other field names, which the comparison would report as a loss.
   const names = fc.constantFrom('a', 'b', 'price', '__proto__', 'constructor', 'toString');
   const nested = fc
     .sample(
@@ -167,7 +168,7 @@ function createRoutes({ seed, randomValues }: MatrixOptions, registryUrl: string
     ['JSON Schema', 'json-schema', registry],
   ];
   const routes = [
-    // Random values have their own topics, so that they cannot influence the published results.
+    // Random values use separate topics, so that they cannot influence the published results.
     ...converters.flatMap(([label, converter, config]) =>
       [boundary, generated].map((all): Route => {
         const samples = converter === 'json' ? all : all.filter(({ schema }) => schema !== undefined);

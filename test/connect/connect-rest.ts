@@ -1,4 +1,4 @@
-// The REST interface of a Connect worker, as far as the test uses it.
+// A minimal client for the REST API of a Kafka Connect worker.
 import { setTimeout as delay } from 'node:timers/promises';
 
 const PAUSE_MS = 200;
@@ -21,7 +21,7 @@ export class ConnectRest {
     this.#base = `http://127.0.0.1:${port}`;
   }
 
-  /** Sends one request; rejects on any status but 2xx, with what the worker said. */
+  /** Sends one request. Rejects with the response body if the status is not 2xx. */
   async call(method: string, path: string, body?: unknown): Promise<unknown> {
     const answer = await fetch(`${this.#base}${path}`, {
       method,
@@ -34,14 +34,14 @@ export class ConnectRest {
     return text === '' ? undefined : JSON.parse(text);
   }
 
-  /** Calls again until there is an answer: a worker that starts or rebalances refuses for a while. */
+  /** Retries the request until it succeeds. A worker rejects requests while it starts or rebalances. */
   async insist(method: string, path: string, body: unknown, patienceMs: number): Promise<unknown> {
     return await this.patiently(`${method} ${path}`, patienceMs, async () => {
       return { value: await this.call(method, path, body) };
     });
   }
 
-  /** Resolves once the connector and its task run; rejects as soon as one has failed. */
+  /** Resolves once the connector and its task are running. Rejects as soon as either has failed. */
   async awaitRunning(connector: string, patienceMs: number): Promise<void> {
     await this.patiently(`${connector} to run`, patienceMs, async () => {
       const status = (await this.call('GET', `/connectors/${connector}/status`)) as ConnectorStatus;
@@ -53,12 +53,14 @@ export class ConnectRest {
     });
   }
 
-  /** The worker is gone: nothing will come of any further attempt. */
+  /** Stops all retries with this error. Call it when the worker has exited. */
   fail(error: Error): void {
     this.#gone ??= error;
   }
 
-  /** Tries until `attempt` succeeds; its errors count as "not yet", all but a connector that has failed and a worker that is gone. */
+  /**
+   * Retries `attempt` until it succeeds or times out. Stops early if the connector fails or the worker exits.
+   */
   async patiently<T>(
     what: string,
     patienceMs: number,

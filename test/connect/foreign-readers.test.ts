@@ -1,4 +1,5 @@
-// What the sinks that keep files write, read by libraries of another language: Python's pyarrow and fastavro. Each record is compared.
+// Reads the output of the file sinks with independent libraries (Python's pyarrow and fastavro) and compares
+// every record.
 import assert from 'node:assert/strict';
 import { globSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,10 +15,10 @@ const HERE = import.meta.dirname;
 const AT = Date.UTC(2026, 11, 20, 9);
 const COLUMNS =
   'page, amount:long, score:double, new:boolean, at:timestamp, buyer.country, tags, @offset:long, @timestamp:timestamp';
-/** More than a row group has. */
+/** Larger than one row group. */
 const COUNT = 12_000;
 
-/** Every seventh one has nothing but its number; the amounts go up to the ends of 64 bits. */
+/** Every seventh record has no values. The amounts include the minimum and maximum 64-bit integers. */
 function click(n: number): string {
   if (n % 7 === 6) return '{"page":null}';
   const amount = n === 0 ? '9223372036854775807' : n === 1 ? '-9223372036854775808' : String(n * 1000);
@@ -25,7 +26,7 @@ function click(n: number): string {
   return `{"page":"/책/${n}, \\"new\\"","amount":${amount},"score":${n / 8},"new":${n % 2 === 0},"at":${at},"buyer":{"country":"KR"},"tags":["a",${n}]}`;
 }
 
-/** As Python tells it: whole numbers as text, for JSON.parse would round them. */
+/** The row as the Python reader prints it. Integers are strings, because JSON.parse would round them. */
 function row(n: number): Readonly<Record<string, unknown>> {
   const empty = n % 7 === 6;
   const amount = n === 0 ? '9223372036854775807' : n === 1 ? '-9223372036854775808' : String(n * 1000);

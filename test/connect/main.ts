@@ -1,5 +1,6 @@
-// `npm run test:connect`: a Kafka Connect worker in distributed mode, its own topics compacted, moves a file through a topic into
-// another file while the broker and then the worker are SIGKILLed. See README.md.
+// `npm run test:connect`: a Kafka Connect worker in distributed mode, with compacted internal topics, copies
+// a file through a topic into another file. During the copy, the broker and then the worker are killed with
+// SIGKILL. See README.md.
 import { parseArgs } from 'node:util';
 import { JavaPrograms } from '../crash/java-programs.ts';
 import { startTestedBroker } from '../crash/tested-broker.ts';

@@ -1,4 +1,4 @@
-// Typed records in Parquet and Avro files, as pyarrow and fastavro see them.
+// Verifies the types that pyarrow and fastavro read from Parquet and Avro files.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,10 +1,10 @@
-// The Python that reads what connectors write.
+// Provides the Python environment that reads the connectors' output.
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { isToleratedGap } from '../interop/missing-tool.ts';
 import { pythonWith } from '../interop/python-environment.ts';
 
-/** undefined: there is none on this machine, and the test is skipped. */
+/** Returns the interpreter's path. If Python is not available, skips the test and returns undefined. */
 export async function pythonForTest(t: TestContext): Promise<string | undefined> {
   try {
     return await pythonWith('connect-readers', join(import.meta.dirname, 'requirements.txt'));

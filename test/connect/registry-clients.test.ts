@@ -1,4 +1,5 @@
-// Records with a schema registry, between our converters and Confluent's own client for Python, in both directions.
+// Exchanges schema registry records between Moldau's converters and Confluent's Python client, in both
+// directions.
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';

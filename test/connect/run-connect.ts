@@ -1,9 +1,11 @@
-// Lines of a file through Kafka Connect into another file, with the broker and the worker killed under way.
+// Copies the lines of a file through Kafka Connect into another file, and kills the broker and the worker
+// during the copy.
 //
 //   source.txt --> FileStreamSource --> topic --> FileStreamSink --> sink.txt
 //
-// The source is exactly once (with exactly.once.source.support): the topic has every line once, in order. The sink, of Kafka, is at least
-// once: after a worker's death it writes again what it had not committed, behind a last line that may be torn.
+// With exactly.once.source.support, the topic must contain every line once, in order. Kafka's sink is at
+// least once. After the worker is killed, it rewrites uncommitted lines after a last line that may be
+// incomplete.
 import { appendFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
@@ -16,13 +18,13 @@ import { cacheFolder } from '../interop/cache-folder.ts';
 import { ConnectRest } from './connect-rest.ts';
 import { startWorker } from './worker.ts';
 
-/** How long anything may take before it is called stuck; the clients' own time-outs are up to a minute. */
+/** Timeout for any step. The clients' own timeouts are up to one minute. */
 const PATIENCE_MS = 150_000;
-/** Lines in one transaction of the source. */
+/** Lines per source transaction. */
 const BATCH = 50;
 /**
- * A line without a number. FileStreamSource leaves lines in its buffer when a batch is full just before the end of the file, and looks
- * at them again when more input comes: this is the more.
+ * An unnumbered line that wakes up the source. If a batch fills up just before the end of the file,
+ * FileStreamSource keeps the remaining lines buffered until more input arrives.
  */
 const NUDGE = 'more\n';
 
@@ -38,7 +40,7 @@ export interface ConnectOptions {
 
 export interface ConnectResult {
   readonly violations: readonly string[];
-  /** What was done, for a reader. */
+  /** A human-readable summary of the run. */
   readonly figures: string;
 }
 
@@ -98,7 +100,7 @@ class ConnectRun {
       say(`  the worker killed after ${seen} of ${lines} lines`);
     });
     await this.#feed(lines - this.#written, async () => {});
-    // What has been stored in the compacted topics has outlived both.
+    // The state in the compacted topics must have survived both kills.
     for (const connector of ['source', 'sink']) await this.#rest.awaitRunning(connector, PATIENCE_MS);
     await this.#checkSourceOffset();
     await this.#deleteConnectors();
@@ -169,7 +171,10 @@ class ConnectRun {
       throw new Error(`connectors: ${JSON.stringify(names)}`);
   }
 
-  /** Appends lines to the source, calls `disturb` at a random point of their way, and waits until all are in the sink. */
+  /**
+   * Appends lines to the source, calls `injectFault` at a random point during their delivery, and waits until
+   * all are in the sink.
+   */
   async #feed(count: number, disturb: (seen: number) => Promise<void>): Promise<void> {
     const first = this.#written;
     const text = Array.from({ length: count }, (_, index) => `${lineOf(first + index)}\n`);
@@ -194,18 +199,20 @@ class ConnectRun {
     return new Set(this.#linesOfSink());
   }
 
-  /** The numbers of all lines, those that are there again included. */
+  /** Returns the numbers of all lines in the sink, including duplicates. */
   #linesOfSink(): number[] {
     let text = '';
     try {
       text = readFileSync(this.#sink, 'utf8');
     } catch {
-      // Not begun yet.
+      // The sink has not created the file yet.
     }
     return [...text.matchAll(/<line (\d+)>/g)].map((match) => Number(match[1]));
   }
 
-  /** The worker's own record of how far it has read the source, from its offsets topic: behind the last numbered line. */
+  /**
+   * Checks that the source offset in the worker's offsets topic is after the start of the last numbered line.
+   */
   async #checkSourceOffset(): Promise<void> {
     const text = readFileSync(this.#source, 'utf8');
     const last = text.lastIndexOf('<line ');

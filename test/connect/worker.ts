@@ -1,4 +1,4 @@
-// A Connect worker: its settings, its process.
+// Starts a Kafka Connect worker process and calls its REST API.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { JavaPrograms } from '../crash/java-programs.ts';
@@ -6,7 +6,7 @@ import { ProgramProcess } from '../crash/program-process.ts';
 
 export interface WorkerSettings {
   readonly bootstrap: string;
-  /** The worker's group, and the beginning of its topics' names. */
+  /** The worker's group ID, which is also the prefix of its internal topics. */
   readonly group: string;
   readonly port: number;
   readonly folder: string;
@@ -15,11 +15,11 @@ export interface WorkerSettings {
 
 export interface WorkerOptions extends WorkerSettings {
   readonly programs: JavaPrograms;
-  /** Called when the worker ends without having been asked to. */
+  /** Called if the worker exits unexpectedly. */
   readonly onFailure: (error: Error) => void;
 }
 
-/** Writes the file that a worker is started with. */
+/** Writes the worker's properties file and returns its path. */
 export function workerFile(settings: WorkerSettings): string {
   const file = join(settings.folder, 'worker.properties');
   mkdirSync(pluginFolder(settings.folder), { recursive: true });
@@ -38,7 +38,7 @@ export function startWorker(options: WorkerOptions): ProgramProcess {
   });
 }
 
-/** There are none but those of the class path; yet a worker wants a folder for them. */
+/** All plugins are on the class path, but the worker still requires a plugin directory. */
 function pluginFolder(folder: string): string {
   return join(folder, 'plugins');
 }
@@ -58,7 +58,7 @@ function workerSettings({
     'config.storage.topic': `${group}-configs`,
     'offset.storage.topic': `${group}-offsets`,
     'status.storage.topic': `${group}-status`,
-    // As many as the broker makes by default: three, or one.
+    // Use the broker's default replication factor.
     'config.storage.replication.factor': '-1',
     'offset.storage.replication.factor': '-1',
     'status.storage.replication.factor': '-1',
@@ -66,7 +66,7 @@ function workerSettings({
     'exactly.once.source.support': exactlyOnce ? 'enabled' : 'disabled',
     'connector.client.config.override.policy': 'All',
     listeners: `http://127.0.0.1:${port}`,
-    // A worker that comes back gets its connectors back at once, not after five minutes.
+    // Return the connectors to a restarted worker immediately instead of after five minutes.
     'scheduled.rebalance.max.delay.ms': '1000',
     'plugin.discovery': 'service_load',
     'plugin.path': pluginFolder(folder),

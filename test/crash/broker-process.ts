@@ -1,5 +1,5 @@
-// A broker whose data outlives its process: started, killed without warning, started again over the same folder and port. It is
-// Moldau, or what a command line starts (Apache Kafka, as the oracle) that has its manners: "READY host:port,..." on stdout.
+// A broker process that can be killed and restarted on the same data directory and port. It runs Moldau, or
+// any command that prints "READY host:port,..." on stdout (such as Apache Kafka, as an oracle).
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { createWriteStream } from 'node:fs';
@@ -9,10 +9,10 @@ import { fileURLToPath } from 'node:url';
 
 const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
-/** How long a start may take, recovery included, in ms; on a busy machine most of it is waiting for a processor. */
+/** Startup timeout, including recovery. It is generous because a busy machine starves the process of CPU. */
 const START_LIMIT_MS = 120_000;
 
-/** Those that run now: none outlives this process, unless this is SIGKILLed itself. */
+/** The running brokers. They are killed when this process exits, unless it is itself killed with SIGKILL. */
 const running = new Set<BrokerProcess>();
 process.once('exit', () => {
   for (const broker of running) broker.abandon();
@@ -20,11 +20,11 @@ process.once('exit', () => {
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
 
 export interface BrokerProcessOptions {
-  /** Instead of Moldau: a shell command with `{port}` and `{data}` in it. */
+  /** A shell command to run instead of Moldau, with `{port}` and `{data}` placeholders. */
   readonly command?: string | undefined;
-  /** Over the environment of this process. */
+  /** Added to the environment of this process. */
   readonly env?: Readonly<Record<string, string>>;
-  /** A file that gets all of its stderr, over all its lives. */
+  /** A file that receives the broker's stderr, across restarts. */
   readonly logFile?: string;
 }
 
@@ -37,7 +37,7 @@ export class BrokerProcess {
   #child: ChildProcess | undefined;
   #log = '';
 
-  /** @param port 0 for any free one; kept over restarts */
+  /** @param port 0 selects a free port, which is then reused on restart */
   constructor(data: string, port = 0, flags: readonly string[] = [], options: BrokerProcessOptions = {}) {
     this.#data = data;
     this.#port = port;
@@ -49,27 +49,27 @@ export class BrokerProcess {
     return this.#port;
   }
 
-  /** `host:port[,host:port...]` of the last READY line. */
+  /** The `host:port[,host:port...]` list from the last READY line. */
   get bootstrap(): string {
     return this.#bootstrap;
   }
 
-  /** Of the process that runs, or ran last. */
+  /** PID of the current or most recent process. */
   get pid(): number {
     return this.#child?.pid ?? 0;
   }
 
-  /** False: it was not started, was stopped, or ended by itself. */
+  /** False if the process was not started, was stopped, or has exited. */
   get running(): boolean {
     return this.#child !== undefined && this.#child.exitCode === null && this.#child.signalCode === null;
   }
 
-  /** The last thousands of characters that the process wrote to stderr. */
+  /** The last 8,000 characters of stderr. */
   get log(): string {
     return this.#log;
   }
 
-  /** Starts the process and resolves when it serves. */
+  /** Starts the process and resolves when it is ready. */
   async start(): Promise<void> {
     const child = this.#spawn();
     this.#child = child;
@@ -94,17 +94,17 @@ export class BrokerProcess {
     }
   }
 
-  /** SIGKILL: the process ends between two instructions. */
+  /** Sends SIGKILL and waits for the process to exit. */
   async kill(): Promise<void> {
     await this.#end('SIGKILL');
   }
 
-  /** SIGTERM. Resolves to how it ended: `ended with status 0` is in order. */
+  /** Sends SIGTERM and resolves to a description of the exit. A clean exit is `ended with status 0`. */
   stop(): Promise<string> {
     return this.#end('SIGTERM');
   }
 
-  /** SIGSTOP: the process stands still, its connections stay open. */
+  /** Sends SIGSTOP. The process's connections stay open. */
   pause(): void {
     if (this.#child !== undefined) this.#signal(this.#child, 'SIGSTOP');
   }
@@ -113,7 +113,7 @@ export class BrokerProcess {
     if (this.#child !== undefined) this.#signal(this.#child, 'SIGCONT');
   }
 
-  /** SIGKILL without waiting. */
+  /** Sends SIGKILL without waiting. */
   abandon(): void {
     const child = this.#child;
     if (child !== undefined && child.exitCode === null) this.#signal(child, 'SIGKILL');
@@ -126,7 +126,7 @@ export class BrokerProcess {
       const command = this.#options.command
         .replaceAll('{port}', String(this.#port))
         .replaceAll('{data}', this.#data);
-      // A process group of its own: the shell's children have to end with it.
+      // Use a separate process group, so that signals also reach the shell's children.
       return spawn('sh', ['-c', `exec ${command}`], { stdio: [...stdio], env, detached: true });
     }
     const serve = ['serve', '--listen', `127.0.0.1:${this.#port}`, '--data', this.#data, ...this.#flags];
@@ -152,7 +152,7 @@ export class BrokerProcess {
     try {
       process.kill(-child.pid, signal);
     } catch {
-      // The group has ended already.
+      // The process group has already exited.
     }
   }
 }

@@ -1,15 +1,18 @@
-// What one run over a broker that keeps dying has written, been told, and has to find again. Shared by the writer, the committer and the final check.
+// State of one kill test: the records and offsets that were sent and acknowledged. Shared by the writer, the
+// committer and the final check.
 export interface CrashRun {
   readonly topic: string;
   readonly partitions: number;
-  /** By partition, then by number of the record: the offset in the acknowledgement. Numbers are acknowledged in order. */
+  /**
+   * Acknowledged offsets, indexed by partition and then by record number. Records are acknowledged in order.
+   */
   readonly acknowledged: number[][];
-  /** By partition: how many records were handed to the wire at all. */
+  /** Number of records sent, by partition. */
   readonly sent: number[];
-  /** By partition: the highest offset whose commit was acknowledged, and the highest that was ever asked for. */
+  /** Highest acknowledged commit, by partition. `commitRequested` holds the highest offset requested. */
   readonly committed: number[];
   readonly commitAsked: number[];
-  /** What contradicts the promises, in words. */
+  /** Descriptions of violated guarantees. */
   readonly violations: string[];
 }
 
@@ -26,7 +29,9 @@ export function newCrashRun(topic: string, partitions: number): CrashRun {
   };
 }
 
-/** The value of record `number` of a partition: its place, then filling of a size that depends on it. */
+/**
+ * Returns a record's value: its partition and number, followed by padding whose size depends on the number.
+ */
 export function recordValue(partition: number, number: number): Buffer {
   const value = Buffer.alloc(16 + ((number * 37) % 500), number & 0xff);
   value.writeInt32BE(partition, 0);

@@ -1,6 +1,6 @@
-// Exactly-once copy: two transactional copiers of one group, which are other people's clients, move a topic into another one while the
-// broker is killed under them and they abort at random. Who reads committed records must find each exactly once, in the order of its
-// partition.
+// Exactly-once copy test. Two transactional copiers in one group use third-party clients to copy a topic.
+// They abort transactions at random while the broker is repeatedly killed. A read_committed consumer must see
+// each record exactly once, in partition order.
 //
 //   in (6 partitions) --> copier, the official Java client (transactions version 2) --> out, same partition
 //                     \-> copier, librdkafka (transactions version 1) -----------------/
@@ -17,7 +17,7 @@ const PARTITIONS = 6;
 const KINDS = ['java', 'librdkafka'] as const;
 export type CopierKind = (typeof KINDS)[number];
 
-/** How long anything may take before it is called stuck; the clients' own time-outs are up to a minute. */
+/** Timeout for any step. The clients' own timeouts are up to one minute. */
 const PATIENCE_S = 150;
 
 export interface CopyOptions {
@@ -31,7 +31,7 @@ export interface CopyOptions {
 
 export interface CopyResult {
   readonly violations: readonly string[];
-  /** What was done, for a reader. */
+  /** A human-readable summary of the run. */
   readonly figures: string;
 }
 
@@ -43,7 +43,7 @@ export function copierKinds(text: string): CopierKind[] {
   });
 }
 
-/** Throws a MissingTool where there is no Java or Python. */
+/** @throws MissingTool if Java or Python is not installed */
 export async function runExactlyOnceCopy(options: CopyOptions): Promise<CopyResult> {
   const programs = await JavaPrograms.install('java-client');
   const python = options.copiers.includes('librdkafka') ? await installConfluentKafka() : '';
@@ -123,7 +123,7 @@ function inputRecords(count: number): TopicRecord[] {
   });
 }
 
-/** Every partition must have its records from 0 on, one after the other. */
+/** Checks that each partition contains consecutive records, starting at 0. */
 function violationsOf(out: readonly ReadRecord[], count: number): string[] {
   const next = Array.from({ length: PARTITIONS }, () => 0);
   const violations: string[] = [];
@@ -151,7 +151,7 @@ function shares(out: readonly ReadRecord[]): string {
   return KINDS.map(shareOf).join(', ');
 }
 
-/** What its transactions failed by, in its words, each once. */
+/** Returns the copier's distinct transaction errors. */
 function failuresOf(copier: ProgramProcess): string {
   const said = [...copier.log.matchAll(/transaction failed: (.{1,100})/g)].map((match) => match[1]);
   return [...new Set(said)].map((words) => `; ${words}`).join('');

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type * as FreePorts from './free-ports.ts';
 
 test('two suites that begin at the same place are given different ports, though no server listens yet', async () => {
-  // A module that is loaded twice has two states, as in two processes.
+  // Loading the module twice gives it two states, as in two processes.
   const suite = (name: string) => import(`./free-ports.ts?${name}`) as Promise<typeof FreePorts>;
   const given: number[] = [];
   for (const { freePorts } of [await suite('one'), await suite('other')])

@@ -1,23 +1,30 @@
-// Ports for servers of tests: for those that take seconds to start, and those that are killed and come back on the same one.
+// Allocates ports for test servers that start slowly or restart on the same port.
 //
-// That nobody listens on a port does not make it free: another suite may have been given it a moment ago. So ports come in
-// blocks, and a block belongs to the process that listens on its first port, which it does for as long as it lives.
+// A port with no listener is not necessarily free, because another suite may have just been given it. Ports
+// are therefore allocated in blocks. A process owns a block by listening on its first port until the process
+// exits.
 //
-//   [ 20000 held | 20001 ... 20031 given out ][ 20032 held by another process | ... ]
+//   [ 20000 held | 20001 ... 20031 allocated ][ 20032 held by another process | ... ]
 import assert from 'node:assert/strict';
 import { createServer, type Server } from 'node:net';
 
-/** Below the range from which systems take ports for outgoing connections: nobody may take one while the broker is down. */
+/** Below the ephemeral port range, so that no outgoing connection takes a port while its broker is down. */
 const FIRST_PORT = 20_000;
 const BLOCK = 32;
 const BLOCKS = 312;
 
-/** What is left of the newest block of this process. */
+/** The unallocated part of this process's newest block. */
 let left = { from: 0, to: 0 };
-/** The block to try next. Processes begin at different ones, so that what an ended one left behind has time to go. */
+/**
+ * The next block to try. Processes start at different blocks, so that the sockets of an exited process have
+ * time to close.
+ */
 let nextBlock = process.pid % BLOCKS;
 
-/** The first of `count` ports in a row that nobody listens on, and that no living process was given before. */
+/**
+ * Allocates `count` consecutive ports and returns the first. The ports have no listener and are not allocated
+ * to any running process.
+ */
 export async function freePorts(count: number): Promise<number> {
   assert(count < BLOCK, `at most ${BLOCK - 1} ports in a row`);
   for (;;) {

@@ -1,9 +1,10 @@
-// Java's consumers of the new protocol (KIP-848) and its share consumers (KIP-932) read a topic while the broker is killed under them, and members are killed, come and
-// are paused. Checked for both kinds of group:
+// Java consumers (KIP-848 protocol) and share consumers (KIP-932) read a topic while the broker is killed and
+// members are killed, added and paused. For both group types, the test checks that:
 //
-//   - every record was delivered, and in the end the group has nothing left to do;
-//   - what is done (committed, accepted) is nobody's work any more: no record is done twice by a share group, and none is delivered later. Clients hand out what
-//     they had fetched before a fault, so a while after one is not looked at.
+// - Every record is delivered, and the group's lag reaches zero.
+// - A committed or accepted record is not delivered again, and a share group never accepts a record twice.
+//   Redelivery is tolerated shortly after a fault, because clients still return records that they fetched
+//   before it.
 import { connect } from '@moldau/client';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import type { CopyResult } from './exactly-once-copy.ts';
@@ -19,12 +20,12 @@ export type GroupKind = (typeof GROUP_KINDS)[number];
 const PARTITIONS = 4;
 const MEMBERS = 3;
 const PATIENCE_MS = 150_000;
-/** So long after a fault members may still have what they fetched before. */
+/** How long after a fault members may still return records that they fetched before it. */
 const STALE_MS = 10_000;
 const KILLED_AT = 0.2;
 const PAUSED_AT = 0.5;
 const PAUSE_MS = 15_000;
-/** A member is missed, and its records are free again, well within the pause. */
+/** With these configs, a paused member's session and record locks expire well within the pause. */
 const SETTINGS = [
   ...['consumer', 'share'].flatMap((kind) => [
     `group.${kind}.min.session.timeout.ms=1000`,
@@ -45,11 +46,11 @@ export interface GroupReadersOptions {
   readonly say: (line: string) => void;
 }
 
-/** What members have said. */
+/** Tracks the deliveries and commits that members report. */
 export class Ledger {
   readonly violations: string[] = [];
   readonly #kind: GroupKind;
-  /** By place, when it was done. */
+  /** When each record was committed or accepted, by `partition:offset`. */
   readonly #done = new Map<string, number>();
   readonly #delivered = new Set<string>();
   #disturbedAt = -Infinity;
@@ -58,13 +59,13 @@ export class Ledger {
     this.#kind = kind;
   }
 
-  /** Notes when a fault is over. */
+  /** Waits for the fault and records when it ended. */
   async during(fault: Promise<void>): Promise<void> {
     await fault;
     this.#disturbedAt = Date.now();
   }
 
-  /** Takes a line of GroupReader; returns how many records it has delivered for the first time. */
+  /** Processes an output line of GroupReader. Returns the number of records delivered for the first time. */
   note(line: string): number {
     const [what, at = '0', ...places] = line.split(' ');
     const before = this.#delivered.size;
@@ -84,7 +85,7 @@ export class Ledger {
   }
 }
 
-/** Throws a MissingTool where there is no Java. */
+/** @throws MissingTool if Java is not installed */
 export async function runGroupReaders(kind: GroupKind, options: GroupReadersOptions): Promise<CopyResult> {
   const programs = await JavaPrograms.install('java-client');
   const broker = await startTestedBroker({ ...options.broker, settings: SETTINGS });
@@ -160,7 +161,7 @@ async function fill(tool: TopicTool, topic: string, records: number): Promise<vo
   );
 }
 
-/** One member is killed, and another comes; one is paused until the others have all that it had, and goes on. */
+/** Kills one member and adds a new one. Then pauses a member until its work has been reassigned. */
 async function disturbMembers(
   members: readonly ProgramProcess[],
   join: () => void,
@@ -175,7 +176,7 @@ async function disturbMembers(
   if (second !== undefined) await ledger.during(second.pause(PAUSE_MS));
 }
 
-/** Resolves once the group has done all there is. */
+/** Resolves once the group's lag is zero. */
 async function nothingLeft(kind: GroupKind, bootstrap: string, group: string): Promise<void> {
   await using kafka = connect({ brokers: bootstrap.split(',') });
   const { admin } = kafka;

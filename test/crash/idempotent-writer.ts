@@ -1,5 +1,5 @@
-// An idempotent producer for one partition that keeps five batches in flight and, when the connection breaks, sends all that were not
-// acknowledged again, the same bytes in the same order (KIP-98): what a good client library does.
+// An idempotent producer (KIP-98) for one partition, with five batches in flight. After a disconnect it
+// resends all unacknowledged batches unchanged and in order, as a client library does.
 import {
   newInitProducerIdRequest,
   initProducerIdRequest,
@@ -19,7 +19,7 @@ import { recordValue, type CrashRun } from './crash-run.ts';
 import type { WireClient } from './wire-client.ts';
 
 const IN_FLIGHT = 5;
-/** The last version that names topics. */
+/** The last Produce version that identifies topics by name. */
 const PRODUCE_VERSION = 12;
 
 interface Batch {
@@ -35,20 +35,23 @@ export class IdempotentWriter {
   #producerId = -1;
   #unacknowledged: Batch[] = [];
 
-  /** @param nextSize how many records the next batch has */
+  /** @param nextSize returns the record count of the next batch */
   constructor(run: CrashRun, partition: number, nextSize: () => number) {
     this.#run = run;
     this.#partition = partition;
     this.#nextSize = nextSize;
   }
 
-  /** Writes over `client` until `more` says no and all is acknowledged; rejects when the connection breaks, after which it may be called again. */
+  /**
+   * Produces until `more` returns false and all batches are acknowledged. Rejects if the connection breaks,
+   * and can then be called again with a new connection.
+   */
   async write(client: WireClient, more: () => boolean): Promise<void> {
     if (this.#producerId < 0) await this.#begin(client);
     const answers: { batch: Batch; answer: Promise<PartitionProduceResponse> }[] = [];
     const send = (batch: Batch): void => {
       const answer = this.#send(client, batch);
-      // Awaited below, in order; one behind a failed one must not count as unhandled.
+      // Responses are awaited in order below. Those after a failed one must not become unhandled rejections.
       answer.catch(() => {});
       answers.push({ batch, answer });
     };

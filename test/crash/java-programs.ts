@@ -1,14 +1,15 @@
-// Java programs of a test: their jars fetched by Maven, their sources compiled, both once, into the cache folder of the interop suite.
+// Builds and runs a suite's Java programs. Maven downloads the jars and javac compiles the sources once, into
+// the cache directory.
 import { existsSync, globSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { cacheFolder, installOnce, nameForPom } from '../interop/cache-folder.ts';
 import { needCommand } from '../interop/missing-tool.ts';
 import { runCommand } from '../interop/run-command.ts';
 
-/** The sources that every suite gets: what fills topics and reads them. */
+/** Sources that every suite gets: the tools that write and read topics. */
 const shared = join(import.meta.dirname, 'java');
 
-/** One compiler, one collector thread: these programs are short, and two cores have to do for all of them. */
+/** Use one JIT tier and one GC thread. The programs are short-lived and may all share two cores. */
 const JVM = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Xshare:auto', '-Dfile.encoding=UTF-8'];
 const LOGGING = 'org.slf4j.simpleLogger';
 
@@ -22,8 +23,9 @@ export class JavaPrograms {
   }
 
   /**
-   * Installs what `folder` has (Java sources, perhaps a pom.xml: otherwise the jars are Kafka's client) under a name of its own; throws a
-   * MissingTool without a JDK or Maven.
+   * Compiles the Java sources in `directory` and caches the result under `name`. Dependencies come from the
+   * directory's pom.xml, or default to Kafka's client.
+   * @throws MissingTool if a JDK or Maven is not installed
    */
   static async install(name: string, folder: string = shared): Promise<JavaPrograms> {
     const java = needCommand(['java'], `run ${name}`);
@@ -44,7 +46,11 @@ export class JavaPrograms {
     return new JavaPrograms(java, [target, join(target, '*')].join(delimiter));
   }
 
-  /** The command line of a program. @param level its lowest level of log lines, on stderr @param jvm how Java is told to run it */
+  /**
+   * Returns the command line that runs a program.
+   * @param level minimum level of the log lines on stderr
+   * @param jvm JVM options
+   */
   command(main: string, args: readonly string[], level = 'error', heap = '512m', jvm = JVM): string[] {
     const log = [`-D${LOGGING}.defaultLogLevel=${level}`, `-D${LOGGING}.showDateTime=true`];
     return [this.#java, ...jvm, `-Xmx${heap}`, ...log, '-cp', this.#classPath, main, ...args];

@@ -1,5 +1,5 @@
-// The real process under load, killed without warning at random moments, over and over: every acknowledged record must be there once, in order, and
-// committed offsets must never go back.
+// Repeatedly kills a real broker process under load at random times. Every acknowledged record must be stored
+// once and in order, and committed offsets must never decrease.
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -32,7 +32,10 @@ export interface KillResult {
   readonly violations: readonly string[];
 }
 
-/** Kills the broker `kills` times; `seed` decides sizes and moments (the machine decides the rest). */
+/**
+ * Kills the broker `kills` times. `seed` determines batch sizes and kill times, but the run is not fully
+ * deterministic.
+ */
 export async function runKillRounds(
   kills: number,
   seed: number,
@@ -92,7 +95,9 @@ async function createTopic(port: number, run: CrashRun): Promise<void> {
   if (error !== ErrorCode.NONE) throw new Error(`the topic was not created: ${errorName(error ?? -1)}`);
 }
 
-/** Load for `lifeMs`; then the process is killed under it or, in the last round, the load is brought to its end. */
+/**
+ * Runs the load for `uptimeMs` and then kills the broker. The last round stops the load gracefully instead.
+ */
 async function liveUntilKilled(
   broker: BrokerProcess,
   run: CrashRun,
@@ -120,7 +125,7 @@ async function liveUntilKilled(
   await Promise.all(load);
 }
 
-/** Runs `work` over a connection of its own; a break is expected unless `mustSucceed`. */
+/** Runs `work` on a new connection. Errors are expected and ignored unless `mustSucceed` is set. */
 async function overConnection(
   port: number,
   work: (client: WireClient) => Promise<void>,

@@ -1,17 +1,20 @@
-// Kills a broker several times while clients work against it, each time at a random point of their progress: how fast a machine is
-// changes nothing about where in the work a kill falls.
+// Kills a broker several times while clients are working. Kills are triggered by client progress, so their
+// position in the workload does not depend on the machine's speed.
 import { setTimeout as delay } from 'node:timers/promises';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { Changing, until } from '../interop/deadline.ts';
 import type { Mortal } from './tested-broker.ts';
 
-/** The last kill falls before this part of the work is done. */
+/** The last kill happens before this fraction of the work is done. */
 const LAST_KILL = 0.9;
-/** Progress is told after a commit: a moment of up to this length puts the kill anywhere in the next transaction. */
+/**
+ * Progress is reported after a commit. A random delay up to this length moves the kill into the next
+ * transaction.
+ */
 const MOMENT_MS = 60;
 const MAX_DOWN_MS = 500;
 
-/** How far the work has come, as those who do it tell. */
+/** The progress that the clients have reported. */
 export class Progress extends Changing {
   readonly total: number;
   #done = 0;
@@ -30,7 +33,7 @@ export class Progress extends Changing {
     this.changed();
   }
 
-  /** Resolves once more than `count` are done; rejects if that takes longer than `patienceMs`. */
+  /** Resolves once more than `count` items are done. Rejects after `timeoutMs`. */
   async exceeds(count: number, patienceMs: number): Promise<void> {
     await until(
       [this],
@@ -48,16 +51,16 @@ export interface KillOptions {
   readonly progress: Progress;
   readonly random: SeededRandom;
   readonly say: (line: string) => void;
-  /** How long the next threshold may take before the work is called stuck. */
+  /** Timeout for reaching the next kill threshold. */
   readonly patienceMs: number;
 }
 
-/** Resolves after the last restart to how long the slowest start took, in ms. */
+/** Resolves after the last restart. Returns the slowest startup time in ms. */
 export async function killUnderWay(options: KillOptions): Promise<number> {
   const { broker, kills, progress, random, say } = options;
   let slowestMs = 0;
   for (let kill = 0; kill < kills; kill++) {
-    // A part of the work for each kill, and a random point in it.
+    // Divide the work evenly among the kills, and pick a random point in each part.
     const at = Math.floor((progress.total * LAST_KILL * (kill + random.integer(1000) / 1000)) / kills);
     await progress.exceeds(at, options.patienceMs);
     await delay(random.integer(MOMENT_MS));

@@ -1,8 +1,9 @@
-// What a log store has promised, kept by the test beside it, and whether what it serves keeps the promise.
+// A model of a partition log, used to check that the log store keeps its durability guarantees.
 //
-// Per partition: every batch that was ever appended at an offset (candidates), the batches acknowledged, and the start offset.
+// For each partition, the model holds every batch ever appended at each offset (the candidates), the
+// acknowledged batches, and the start offset.
 //
-//   acknowledged: must be there, byte by byte        beyond: nothing, or exactly what was appended there once
+//   acknowledged: must be stored byte for byte       after that: nothing, or a batch once appended there
 //   [a][b][c][d]                                     [e?][f?]
 import assert from 'node:assert/strict';
 
@@ -23,7 +24,10 @@ import {
   batchSizeInBytes,
 } from '@moldau/protocol/records/batch-header.ts';
 
-/** The state that the observer derives: as good as any to see that exactly the right batches were replayed. */
+/**
+ * The observer's derived state: a rolling checksum that shows whether exactly the right batches were
+ * replayed.
+ */
 interface Digest {
   readonly offset: number;
   readonly sum: number;
@@ -40,17 +44,20 @@ export class ModelPartition implements LogObserver {
   log: PartitionLog | undefined;
   acknowledgedEnd = 0;
   acknowledgedStart = 0;
-  /** The largest start that anything may have moved to. */
+  /** The highest start offset that the log may have moved to. */
   possibleStart = 0;
   appended = 0;
-  /** A removal was begun: it may have happened. */
+  /** A deletion was started and may have completed. */
   mayBeRemoved = false;
-  /** The process that this observer belongs to lives. */
+  /** False once this observer's simulated process has crashed. */
   alive = true;
   readonly #candidates = new Map<number, AppendedBatch[]>();
   #chain: AppendedBatch[] = [];
   #pending: AppendedBatch[] = [];
-  /** As of the log's end; undefined when it could not be known (everything before the start is gone, and no snapshot was left). */
+  /**
+   * The digest at the log end. Undefined if it is unknown because earlier records were deleted and no
+   * snapshot remains.
+   */
   #digest: Digest | undefined = NOTHING;
 
   constructor(id: PartitionId) {
@@ -59,7 +66,8 @@ export class ModelPartition implements LogObserver {
 
   append(batches: readonly AppendedBatch[]): void {
     const log = this.log!;
-    // The digest is that before the batches when the log asks for a snapshot, as a partition keeps its producers.
+    // Append first. A snapshot taken during the append must exclude these batches, as a partition's producer
+    // state does.
     log.append(batches);
     for (const batch of batches) {
       const candidates = this.#candidates.get(batch.baseOffset) ?? [];
@@ -127,7 +135,10 @@ export class ModelPartition implements LogObserver {
     this.#take(batchBaseOffset(bytes, at), batchLastOffset(bytes, at), batchCrc(bytes, at));
   }
 
-  /** After a start: reads all there is and holds it against the promises. What is there beyond them counts from now on. */
+  /**
+   * After a restart, reads the whole log and checks it against the model. Unacknowledged batches that
+   * survived are treated as acknowledged from then on.
+   */
   async verify(): Promise<void> {
     const log = this.log!;
     const where = `${this.id.topic}-${this.id.partition}`;
@@ -170,7 +181,7 @@ export class ModelPartition implements LogObserver {
     }
   }
 
-  /** A read at a random place while the store runs. */
+  /** Checks a read at the given offset while the store is running. */
   async spotCheck(offset: number): Promise<void> {
     const log = this.log!;
     const durable = log.durableEndOffset;
@@ -229,7 +240,7 @@ function batchesOf(buffers: readonly Uint8Array[]): Uint8Array[] {
   return batches;
 }
 
-/** Equal but for the leader epoch, which no checksum in a segment covers (as in Kafka). */
+/** Compares batches, ignoring the leader epoch. As in Kafka, no checksum in a segment covers that field. */
 function sameBatch(a: Uint8Array, b: Uint8Array): boolean {
   return (
     a.length === b.length &&

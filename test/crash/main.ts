@@ -1,19 +1,25 @@
-// `npm run test:crash [-- --seed N] [--seeds COUNT] [--worlds COUNT] [--kills COUNT] [--only KIND]`: what is acknowledged survives.
+// `npm run test:crash [-- --seed N] [--seeds COUNT] [--worlds COUNT] [--kills COUNT] [--only KIND]`
 //
-//   --worlds COUNT: seeds of each kind of whole brokers; one takes a second or two
+// Verifies that acknowledged data survives crashes. `--worlds` is the number of seeds for each full-broker
+// simulation; a seed takes one or two seconds. `--only KIND --seed N` replays one seed. The kinds are:
 //
-//   simulated   power cuts, failed syncs, torn writes and bit flips on the simulated disk, one run a seed; `--seed N` replays one
-//   cluster     the whole broker with clients in a simulated world, one run a seed; `--only cluster --seed N` replays one
-//   transactions   likewise with copiers that write in transactions, zombies among them; `--only transactions --seed N` replays one
-//   shares      likewise with workers of a share group; `--only shares --seed N` replays one
-//   machines, machines-transactions   the same of three machines over a simulated PostgreSQL and object store
-//   kill        the real process under load, SIGKILLed again and again
-//   exactly-once   two transactional copiers, clients that others wrote, with the broker SIGKILLed under them; needs Java and Python.
-//               `--records COUNT`, `--copy-kills COUNT`, `--copiers java,librdkafka`, `--brokers COUNT`; `--broker "COMMAND {port} {data}"` starts
-//               another broker than Moldau, `--bootstrap HOST:PORT` takes one that runs (and kills nothing);
-//               `--on cluster`: three processes over PostgreSQL and an S3 store, killed in turn
-//   readers     Java's consumers of the new protocol, and its share consumers, with the broker SIGKILLed under them, members killed and
-//               paused; `--records`, `--copy-kills`, `--on`, ... as above. Only when it is asked for
+// - simulated: power loss, failed syncs, torn writes and bit flips on the simulated disk.
+// - cluster: a full-broker simulation with clients.
+// - transactions: a full-broker simulation with transactional copiers, including zombies.
+// - shares: a full-broker simulation with share group consumers.
+// - machines, machines-transactions: the same with three machines on a simulated PostgreSQL and object store.
+// - kill: a real broker process under load, killed repeatedly with SIGKILL.
+// - exactly-once: two transactional copiers on third-party clients while the broker is killed. Needs Java and
+//   Python.
+// - readers: Java KIP-848 consumers and share consumers while the broker is killed and members are killed and
+//   paused. Runs only with `--only readers`.
+//
+// Options for exactly-once and readers:
+//
+// - `--records COUNT`, `--copy-kills COUNT`, `--copiers java,librdkafka` and `--brokers COUNT` size the run.
+// - `--broker "COMMAND {port} {data}"` starts a broker other than Moldau.
+// - `--bootstrap HOST:PORT` uses a running broker and kills nothing.
+// - `--on cluster` runs three processes on PostgreSQL and an S3 store and kills them in rotation.
 import { parseArgs } from 'node:util';
 import { isToleratedGap } from '../interop/missing-tool.ts';
 import { copierKinds, runExactlyOnceCopy } from './exactly-once-copy.ts';
@@ -93,7 +99,9 @@ if (values.only === 'readers')
 say(`${passed} passed, ${failed} failed`);
 process.exitCode = failed === 0 ? 0 : 1;
 
-/** Runs what foreign clients do; where one of their tools is missing it is skipped, if that is tolerated. */
+/**
+ * Runs a test that uses third-party clients. Skips it if a tool is missing and missing tools are tolerated.
+ */
 async function judged(
   what: string,
   run: () => Promise<{ readonly figures: string; readonly violations: readonly string[] }>,

@@ -1,4 +1,4 @@
-// A group that commits ever higher offsets and looks, after each restart, whether what was acknowledged is still there.
+// Commits increasing offsets for a group, and checks after each restart that no acknowledged commit was lost.
 import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
 import {
   findCoordinatorRequest,
@@ -24,11 +24,13 @@ import { retryWhileLoading } from './retry-while-loading.ts';
 import type { WireClient } from './wire-client.ts';
 
 const GROUP = 'crash-test';
-/** The last versions that name topics. */
+/** The last versions that identify topics by name. */
 const COMMIT_VERSION = 9;
 const FETCH_VERSION = 9;
 
-/** Finds the coordinator (which makes the internal topic) and checks that no acknowledged commit is gone. */
+/**
+ * Finds the coordinator, which creates `__consumer_offsets`, and checks that no acknowledged commit was lost.
+ */
 export async function checkCommitted(client: WireClient, run: CrashRun): Promise<void> {
   await client.request(
     findCoordinatorRequest,
@@ -61,7 +63,7 @@ export async function checkCommitted(client: WireClient, run: CrashRun): Promise
   }
 }
 
-/** Commits the number of acknowledged records of each partition, once. */
+/** Commits each partition's count of acknowledged records as its offset. */
 export async function commitOnce(client: WireClient, run: CrashRun): Promise<void> {
   const asked = run.acknowledged.map((offsets) => offsets.length);
   for (const [index, offset] of asked.entries())

@@ -1,5 +1,7 @@
-// A program under test that runs beside the broker: its lines on stdout are told as they come, the end of its standard input asks it
-// to end. That end comes also when this process dies, however it dies, so that no program is left behind.
+// Runs a test program as a child process and forwards its stdout line by line.
+//
+// The program must exit when its stdin closes. Stdin also closes if this process dies, so no program is
+// orphaned.
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { createWriteStream, type WriteStream } from 'node:fs';
 import { createInterface } from 'node:readline';
@@ -9,9 +11,9 @@ export interface ProgramOptions {
   readonly name: string;
   readonly command: readonly string[];
   readonly onLine?: (line: string) => void;
-  /** Called when it ends without having been asked to. */
+  /** Called if the program exits unexpectedly. */
   readonly onFailure?: (error: Error) => void;
-  /** A file that gets all of its stderr; the last thousands of characters are kept in memory anyway. */
+  /** A file that receives the program's stderr. The last 8,000 characters are also kept in memory. */
   readonly logFile?: string;
   readonly cwd?: string;
 }
@@ -43,7 +45,7 @@ export class ProgramProcess {
       this.#log = (this.#log + bytes.toString()).slice(-8000);
       this.#logFile?.write(bytes);
     });
-    child.stdin.on('error', () => {}); // its end is told by 'close'
+    child.stdin.on('error', () => {}); // the 'close' event reports the exit
     this.#ended = new Promise((resolve) => {
       const end = (how: string): void => {
         this.#logFile?.end();
@@ -58,36 +60,36 @@ export class ProgramProcess {
     });
   }
 
-  /** The last thousands of characters that it wrote to stderr. */
+  /** The last 8,000 characters of stderr. */
   get log(): string {
     return this.#log;
   }
 
-  /** The last line on stdout: where programs of these tests put their figures. */
+  /** The last line on stdout, where test programs print their summary. */
   get lastLine(): string {
     return this.#lastLine;
   }
 
-  /** A line on its standard input. */
+  /** Writes a line to the program's stdin. */
   tell(line: string): void {
     this.#child.stdin.write(`${line}\n`);
   }
 
-  /** SIGSTOP, and SIGCONT after that time: for others it is gone, and then it goes on as if nothing had been. */
+  /** Sends SIGSTOP, and SIGCONT after `ms`. */
   async pause(ms: number): Promise<void> {
     this.#child.kill('SIGSTOP');
     await delay(ms);
     this.#child.kill('SIGCONT');
   }
 
-  /** SIGKILL, without a word. */
+  /** Sends SIGKILL and waits for the program to exit. */
   async kill(): Promise<void> {
     this.#askedToEnd = true;
     this.#child.kill('SIGKILL');
     await this.#ended;
   }
 
-  /** Asks it to end; SIGKILL after `patienceMs`. Resolves to how it ended. */
+  /** Closes stdin, and sends SIGKILL after `timeoutMs`. Resolves to a description of the exit. */
   async stop(patienceMs = 60_000): Promise<string> {
     this.#askedToEnd = true;
     this.#child.stdin.end();

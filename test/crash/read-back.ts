@@ -1,5 +1,5 @@
-// Reads every partition from its beginning and holds it against what was acknowledged: each record once, in order, at the offset that was told,
-// and nothing that was never sent.
+// Reads every partition from the beginning and compares it with the acknowledgements. Each record must appear
+// once, in order, at its acknowledged offset, and no other record may appear.
 import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
 import {
   fetchRequest,
@@ -15,11 +15,11 @@ import { readRecords } from '@moldau/protocol/records/record-reader.ts';
 import { recordValue, type CrashRun } from './crash-run.ts';
 import type { WireClient } from './wire-client.ts';
 
-/** The last version that names topics. */
+/** The last Fetch version that identifies topics by name. */
 const FETCH_VERSION = 12;
 const MAX_BYTES = 4 * 1024 * 1024;
 
-/** Adds what is wrong to `run.violations`; returns how many records were read. */
+/** Adds any violations to `run.violations`. Returns the number of records read. */
 export async function readBack(client: WireClient, run: CrashRun): Promise<number> {
   let total = 0;
   for (let partition = 0; partition < run.partitions; partition++)

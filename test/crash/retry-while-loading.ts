@@ -1,4 +1,4 @@
-// Asks again while a coordinator reads its partition after a restart: the one answer that only says "not yet".
+// Retries a request while the coordinator loads its partition after a restart.
 import { setTimeout as delay } from 'node:timers/promises';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 

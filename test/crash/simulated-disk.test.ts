@@ -1,4 +1,5 @@
-// A few seeds of the simulated crash test, so that a mistake shows before `npm run test:crash` runs a thousand; and that it can fail at all.
+// Runs a few seeds of the simulated crash test as a quick check, and verifies that the test can detect a bug.
+// `npm run test:crash` runs a thousand seeds.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 

@@ -1,14 +1,17 @@
-// The embedded log on a disk that fails in every way it may: power cuts in the middle of anything, killed processes, failed
-// writes and syncs, a full disk, flipped bits. Everything follows from one seed.
+// Runs the local log store on a simulated disk with power loss, process kills, failed writes and syncs, a
+// full disk and bit flips. A seed determines the whole run.
 //
-//   round:  start, verify everything -> random work -> an end by the seed -> next round
+//   round:  start and verify -> random operations -> crash or shutdown -> next round
 //
-// A run fails when an acknowledged batch is missing or different, when something is served that was never appended, when state replayed
-// from a snapshot is not that of the batches, or when the store does not start (but for a flipped bit, which it has to report: it may serve
-// all, or say CORRUPT; it may not serve less).
+// A run fails if:
+// - An acknowledged batch is missing or altered.
+// - The store serves a batch that was never appended.
+// - The state restored from a snapshot does not match the batches.
+// - The store does not start. After a bit flip it may report corruption instead, but must not silently serve
+//   less data.
 //
-// A frame that was the very last write is the one place where a flipped bit cannot be told from a torn write; the store closes that gap by a
-// mark once it is idle, and so bits are flipped after such a moment.
+// In the last frame written, a bit flip is indistinguishable from a torn write. The store closes that gap by
+// writing a marker when it becomes idle, so the test flips bits only after an idle period.
 import assert from 'node:assert/strict';
 
 import { openLocalLogStore, type LocalLogStore } from '@moldau/broker/log/local/local-log-store.ts';
@@ -22,7 +25,9 @@ import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-schedule
 import { ModelPartition } from './log-model.ts';
 
 export interface SimulatedCrashOptions {
-  /** Breaks the order on purpose: acknowledges what was written and not synced. The run is expected to fail, for most seeds. */
+  /**
+   * Injects a bug: writes are acknowledged without a sync. The run is then expected to fail for most seeds.
+   */
   readonly acknowledgeBeforeSync?: boolean;
 }
 
@@ -34,7 +39,7 @@ export interface SimulatedCrashResult {
   readonly kills: number;
   readonly failures: number;
   readonly flips: number;
-  /** Rounds that ended with a report of corruption. */
+  /** Number of rounds in which the store reported corruption. */
   readonly reported: number;
 }
 
@@ -83,7 +88,10 @@ const CONFIG: LogConfig = {
 
 type End = 'power-cut' | 'kill' | 'close' | 'flip';
 
-/** Runs one seed. @throws with the seed in the message when a promise was broken */
+/**
+ * Runs one seed.
+ * @throws if a guarantee was violated; the message includes the seed
+ */
 export async function runSimulatedCrash(
   seed: number,
   options: SimulatedCrashOptions = {},
@@ -137,7 +145,7 @@ class CrashWorld {
     await this.#start();
   }
 
-  /** Starts and verifies. False when a flipped bit was reported: this run ends here. */
+  /** Starts the store and verifies it. Returns false if the store reported a bit flip, which ends the run. */
   async #start(): Promise<boolean> {
     this.#fatal = false;
     this.#alive = true;
@@ -147,7 +155,7 @@ class CrashWorld {
       await this.#scheduler.run(this.#openAll());
       return true;
     } catch (error) {
-      // CORRUPT: the store does not start; DAMAGED: one partition is out of service.
+      // Either the whole store failed to start, or one partition is offline.
       if (this.#flipped && error instanceof LogError && ['CORRUPT', 'DAMAGED'].includes(error.code)) {
         this.#counts.reported += 1;
         return false;
@@ -161,7 +169,7 @@ class CrashWorld {
       disk: this.#options.acknowledgeBeforeSync === true ? withoutSync(this.#disk) : this.#disk,
       clock: this.#scheduler.clock,
       folder: FOLDER,
-      // Half of the runs leave what they find in the write-ahead log.
+      // Half of the runs leave the recovered batches in the write-ahead log.
       settings: { ...SETTINGS, settledAtStart: this.#seed % 2 === 0 ? 0 : PARTITIONS },
       onFatal: () => {
         this.#fatal = true;
@@ -173,7 +181,7 @@ class CrashWorld {
     }
     for (const model of this.#models) {
       if (model.mayBeRemoved && model.log!.endOffset === 0) {
-        // The removal had not been answered, but was durable.
+        // The deletion was not acknowledged, but it was durable.
         const next = this.#newPartition(model.id.partition);
         this.#models = this.#models.map((other) => (other === model ? next : other));
         next.log = await this.#store.open(next.id, CONFIG, next);
@@ -189,7 +197,7 @@ class CrashWorld {
     ]!;
   }
 
-  /** Random work; unless the end is an orderly one, it comes in the middle of it. */
+  /** Runs random operations. A power loss or a kill interrupts them at a random time. */
   async #work(end: End): Promise<void> {
     const orderly = end === 'close' || end === 'flip';
     if (!orderly && this.#chance(3)) this.#orderFault();
@@ -302,7 +310,7 @@ class CrashWorld {
   #newPartition(partition: number): ModelPartition {
     const id = Buffer.alloc(16);
     id.writeUInt32BE(this.#nextTopicId++, 12);
-    // Each is a topic of its own, so that one can be created anew: the partitions of a topic have one id.
+    // Each partition has a separate topic, so that it can be recreated with a new topic ID independently.
     return new ModelPartition({ topic: `topic${partition}`, topicId: id.toString('base64url'), partition });
   }
 
@@ -374,7 +382,7 @@ class CrashWorld {
     return this.#random.integer(outOf) === 0;
   }
 
-  /** Never ends when the process does not live to see it. */
+  /** Never resolves if the simulated process crashes first. */
   #sleep(ms: number): Promise<void> {
     const round = this.round;
     return new Promise((resolve) => {
@@ -385,7 +393,7 @@ class CrashWorld {
   }
 }
 
-/** A disk which says that a write is durable when it is not. */
+/** Wraps a disk so that durable writes skip the sync. */
 function withoutSync(disk: Disk): Disk {
   return new Proxy(disk, {
     get(target, property) {

@@ -1,4 +1,5 @@
-// Many seeds of the simulated disk, shared out over the processor's cores; each failing seed is named with the command that replays it.
+// Runs many seeds of the simulated disk test on worker threads. Prints each failing seed with its replay
+// command.
 import { availableParallelism } from 'node:os';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { runSimulatedCrash } from './simulated-disk.ts';
@@ -20,7 +21,7 @@ interface Counts {
   reported: number;
 }
 
-/** Runs seeds `first` to `first + count - 1`; returns how many failed. */
+/** Runs the seeds from `first` to `first + count - 1`. Returns the number of failures. */
 export async function runSimulatedSeeds(
   first: number,
   count: number,

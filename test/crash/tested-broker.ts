@@ -1,5 +1,5 @@
-// The broker that a whole suite works against: a Moldau of its own, one that a command line starts, or one that runs already (which
-// cannot be killed).
+// Starts the broker that a suite runs against: a Moldau process, a three-process cluster, a broker started by
+// a custom command, or an already running broker (which cannot be killed).
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,7 +7,7 @@ import { startClusterAsBroker } from '../cluster/start-cluster.ts';
 import { BrokerProcess } from './broker-process.ts';
 import { freePorts } from './free-ports.ts';
 
-/** Groups that are ready soon, and soon miss a member that was killed. */
+/** Make groups rebalance immediately and detect killed members quickly. */
 const FLAGS = [
   'group.initial.rebalance.delay.ms=0',
   'group.streams.initial.rebalance.delay.ms=0',
@@ -19,32 +19,32 @@ const FLAGS = [
 ].flatMap((setting) => ['--set', setting]);
 
 export interface BrokerChoice {
-  /** `cluster`: three processes over PostgreSQL and an S3 store. */
+  /** `cluster` starts three processes on PostgreSQL and an S3 store. */
   readonly on?: string | undefined;
-  /** A broker that runs already. */
+  /** Address of an already running broker. */
   readonly bootstrap?: string | undefined;
-  /** What starts another broker, with `{port}` and `{data}` in it. */
+  /** A command that starts another broker, with `{port}` and `{data}` placeholders. */
   readonly command?: string | undefined;
-  /** How many brokers a Moldau of our own has in its process. */
+  /** Number of brokers in the Moldau process. */
   readonly brokers: number;
-  /** More settings of its: `name=value`. */
+  /** Additional broker configs as `name=value`. */
   readonly settings?: readonly string[];
 }
 
-/** What can be killed, and comes back with its data. */
+/** A broker that can be killed and restarted with its data. */
 export interface Mortal {
-  /** The last that it said. */
+  /** The tail of the broker's log. */
   readonly log: string;
-  /** SIGKILL. */
+  /** Sends SIGKILL. */
   kill(): Promise<void>;
   start(): Promise<void>;
 }
 
 export interface TestedBroker {
   readonly bootstrap: string;
-  /** Undefined for one that runs already. */
+  /** Undefined for an already running broker. */
   readonly process: Mortal | undefined;
-  /** Ends it, if it is ours, and removes its data. */
+  /** Stops the broker and removes its data. Does nothing for an already running broker. */
   end(): Promise<void>;
 }
 

@@ -1,4 +1,4 @@
-// What fills topics and reads them back: java/TopicTool.java, the official client.
+// Writes and reads topics with the official Java client, through java/TopicTool.java.
 import type { JavaPrograms } from './java-programs.ts';
 
 export interface TopicRecord {
@@ -25,15 +25,15 @@ export class TopicTool {
     await this.#run(['create', this.#bootstrap, topic, String(partitions)]);
   }
 
-  /** Neither keys nor values may have a tab or a line break in them. */
+  /** Keys and values must not contain tabs or line breaks. */
   async write(topic: string, records: readonly TopicRecord[]): Promise<void> {
     const lines = records.map((one) => `${one.partition}\t${one.timestamp}\t${one.key}\t${one.value}\n`);
     await this.#run(['write', this.#bootstrap, topic], lines.join(''));
   }
 
   /**
-   * Everything that read_committed gives, in the order of each partition, once there are `count` records. Rejects if that takes longer than
-   * `seconds`, or if a transaction stays open until then.
+   * Waits for `count` records and returns all committed records in partition order. Rejects if they do not
+   * arrive within `seconds`, or if a transaction is still open then.
    */
   async read(topic: string, count: number, seconds: number): Promise<ReadRecord[]> {
     const text = await this.#run(
@@ -48,7 +48,7 @@ export class TopicTool {
     });
   }
 
-  /** Resolves once the group has committed the end of every partition of the topic. */
+  /** Resolves once the group has committed the end offset of every partition of the topic. */
   async awaitGroup(group: string, topic: string, seconds: number): Promise<void> {
     await this.#run(['group', this.#bootstrap, group, topic, String(seconds)], '', seconds);
   }

@@ -1,5 +1,5 @@
-// The smallest Kafka client there can be: one connection, requests by our own codecs, answers matched by correlation id. Its
-// retries and repetitions are visible to the test that uses it, which is why no ready-made client serves here.
+// A minimal Kafka client: one connection, Moldau's codecs, and responses matched by correlation ID. Unlike a
+// client library it never retries, so the test controls every request.
 import { connect, type Socket } from 'node:net';
 import { Reader, responseHeaderVersion, type Codec } from '@moldau/protocol';
 import { requestFrame } from '@moldau/protocol/request-frame.ts';
@@ -24,7 +24,7 @@ export class WireClient {
     socket.on('close', () => this.#fail(new Error('the connection was closed')));
   }
 
-  /** @param localAddress where it comes from, if that matters */
+  /** @param localAddress the source address to bind */
   static open(port: number, localAddress?: string): Promise<WireClient> {
     return new Promise((resolve, reject) => {
       const socket = connect({
@@ -40,7 +40,7 @@ export class WireClient {
     });
   }
 
-  /** Sends a request and resolves to its answer; rejects when the connection breaks first. */
+  /** Sends a request and resolves to its response. Rejects if the connection closes first. */
   async request<Request, Response>(
     request: Codec<Request>,
     response: Codec<Response>,

@@ -1,5 +1,5 @@
-// Many seeds of the whole broker in its simulated world (testing/cluster-simulation.ts, testing/transaction-simulation.ts, testing/share-simulation.ts, testing/machines/), shared out over the
-// processor's cores; each failing seed is named with what it found and the command that replays it.
+// Runs many seeds of the full-broker simulations on worker threads. Prints each failing seed with its
+// violations and its replay command.
 import { availableParallelism } from 'node:os';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import {
@@ -16,7 +16,10 @@ import {
   type TransactionSimulationResult,
 } from '@moldau/broker/testing/transaction-simulation.ts';
 
-/** What clients do in the world: produce and read in a group, copy exactly once, or work through a queue; with one process, or with three over a shared log. */
+/**
+ * The workloads: produce and consume in a group, copy exactly once, or consume in a share group. The
+ * `machines` kinds use three processes on the cluster engine instead of one.
+ */
 export const WORLD_KINDS = [
   'cluster',
   'transactions',
@@ -29,7 +32,7 @@ export type WorldKind = (typeof WORLD_KINDS)[number];
 interface Result {
   readonly seed: number;
   readonly violations: readonly string[];
-  /** What was done, how often. */
+  /** Operation counts by name. */
   readonly figures: Readonly<Record<string, number>>;
   readonly faults: Readonly<Record<string, number>>;
 }
@@ -55,10 +58,10 @@ function ofTransactions(result: TransactionSimulationResult): Result {
   return { seed, violations, faults, figures };
 }
 
-/** Violations shown of one seed. */
+/** Maximum number of violations printed per seed. */
 const SHOWN = 5;
 
-/** Runs seeds `first` to `first + count - 1`; returns how many failed. */
+/** Runs the seeds from `first` to `first + count - 1`. Returns the number of failures. */
 export async function runWorldSeeds(
   kind: WorldKind,
   first: number,

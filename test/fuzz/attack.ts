@@ -1,4 +1,5 @@
-// What an attack is given. It runs again and again until the time is over; each run should take well under a second.
+// The interface of an attack. Each attack runs in a loop until the time is up, so one run should take well
+// under a second.
 import type { RandomBelow } from '../../packages/protocol/gen/random-message.ts';
 import type { Findings } from './findings.ts';
 import type { ApiCodecs, RequestMaker } from './random-request.ts';
@@ -6,18 +7,18 @@ import type { ApiCodecs, RequestMaker } from './random-request.ts';
 export interface Target {
   readonly host: string;
   readonly port: number;
-  /** Where clients have to log in; undefined: the broker was given and has no such port that is known. */
+  /** Port of the SASL listener. Undefined when fuzzing an external broker. */
   readonly loginPort: number | undefined;
-  /** Requests of the APIs that the broker advertises. */
+  /** Generates requests for the APIs that the broker advertises. */
   readonly requests: RequestMaker;
-  /** Requests of all APIs there are. */
+  /** Generates requests for all APIs, including unadvertised ones. */
   readonly foreignRequests: RequestMaker;
   readonly apis: ReadonlyMap<number, ApiCodecs>;
-  /** What makes the run fail. */
+  /** Problems that fail the run. */
   readonly findings: Findings;
-  /** What may be right and deserves a look: shown, and no failure. */
+  /** Suspicious behavior that is printed but does not fail the run. */
   readonly notes: Findings;
-  /** Counts something for the figures at the end. */
+  /** Increments a counter for the final summary. */
   count(what: string, by?: number): void;
 }
 

@@ -1,5 +1,5 @@
-// The normal client beside the attack: kafkajs produces and a group member of its own consumes, round after round. It must see
-// no error, and every record within the usual patience.
+// The control client, which runs during the attacks. It repeatedly produces and consumes with KafkaJS, and
+// must see no errors and receive every record within the default timeout.
 import { join } from 'node:path';
 import { AgentProcess } from '../interop/agent/agent-process.ts';
 import { clientsNode, installClientsNode } from '../interop/clients-node/folder.ts';
@@ -15,7 +15,7 @@ export class Bystander {
   readonly #consumer: AgentProcess;
   readonly #topic: string;
   readonly #findings: Findings;
-  /** Rounds done, and the longest of them. */
+  /** Number of completed rounds. `slowestMs` is the duration of the longest. */
   rounds = 0;
   slowestMs = 0;
 
@@ -26,7 +26,10 @@ export class Bystander {
     this.#findings = findings;
   }
 
-  /** Starts both, creates the topic and joins the group; before the attack begins. */
+  /**
+   * Starts the producer and the consumer, creates the topic and joins the group. Call it before the attacks
+   * start.
+   */
   static async start(bootstrap: string, findings: Findings): Promise<Bystander> {
     await installClientsNode();
     writeRowsFile(loadRows(Date.now()));
@@ -57,7 +60,7 @@ export class Bystander {
     return new Bystander(producer, consumer, topic, findings);
   }
 
-  /** Produces and consumes until `time` (of performance.now); what goes wrong is a finding. */
+  /** Produces and consumes until `deadline` (a performance.now() time). Records any failure as a finding. */
   async run(time: number): Promise<void> {
     while (performance.now() < time) {
       const started = performance.now();

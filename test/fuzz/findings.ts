@@ -1,9 +1,9 @@
-// What went wrong during a run. Each kind is kept once with a count, so that a thousand repeats read as one line.
+// Collects the problems of a run. Repeats of the same kind are counted and printed as one line.
 
 export class Findings {
   readonly #counts = new Map<string, { count: number; detail: string }>();
 
-  /** `kind` groups; `detail` is kept of the first. */
+  /** Adds a finding. Only the first `detail` of each `kind` is kept. */
   add(kind: string, detail = ''): void {
     const known = this.#counts.get(kind);
     if (known === undefined) this.#counts.set(kind, { count: 1, detail });

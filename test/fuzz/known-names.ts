@@ -1,5 +1,6 @@
-// The few topics and groups that random requests name. A request about names that exist gets further than one about names that do
-// not; and a small pool keeps the broker's state, so its memory, bounded. The normal client's names are not among them.
+// The topics and groups that random requests refer to. Requests with existing names reach more of the
+// broker's code, and a small set of names keeps the broker's memory bounded. The control client's names are
+// not included.
 
 export interface KnownTopic {
   readonly name: string;

@@ -1,4 +1,4 @@
-// Creates the fuzzer's topics (by asking for their metadata) and learns their ids.
+// Creates the fuzzer's topics with a Metadata request and returns their IDs.
 import { isZeroUuid, Reader, Writer } from '@moldau/protocol';
 import {
   metadataRequest,
@@ -12,7 +12,7 @@ import type { KnownTopic } from './known-names.ts';
 import { framed, Wire } from './wire.ts';
 
 const METADATA_KEY = 3;
-/** The first version that may ask for creation and gives topic ids. */
+/** A Metadata version that supports both auto-creation and topic IDs. */
 const VERSION = 12;
 
 export async function learnTopics(

@@ -1,4 +1,4 @@
-// The wire fuzzer: see README.md.
+// `npm run test:fuzz`: the wire protocol fuzzer. See README.md.
 import { parseArgs } from 'node:util';
 import { randomBelow } from '../../packages/protocol/gen/random-message.ts';
 import { freePort, startMoldau, type MoldauProcess } from '../interop/moldau-process.ts';
@@ -13,7 +13,7 @@ import { MemoryWatch, megabytes } from './memory-watch.ts';
 import { probe } from './probe.ts';
 import { apiCodecs, RequestMaker } from './random-request.ts';
 
-/** Answers may be slow under attack, but not this slow, in ms; and how fast they must be again afterwards. */
+/** Maximum ApiVersions latency during the attacks. PROBE_AFTER_MS applies after them. */
 const PROBE_MS = 5000;
 const PROBE_AFTER_MS = 1000;
 
@@ -80,7 +80,8 @@ async function attackBroker(
   const over = (): boolean => performance.now() >= time || moldau?.exited() !== undefined;
 
   const loops = attacks.map(async (attack) => {
-    // A stream of random numbers for each attack, apart from its place in the list: `--only` replays the same.
+    // Seed each attack from its name, not its position in the list, so that `--only` replays the same
+    // requests.
     const random = randomBelow(seed + hash(attack.name));
     const target: Target = {
       host,
@@ -164,7 +165,7 @@ async function checkEnd(moldau: MoldauProcess, findings: Findings): Promise<void
     findings.add('the broker did not stop cleanly', `${how}: ${moldau.log()}`);
 }
 
-/** A number for a name (FNV-1a). */
+/** FNV-1a. */
 function hash(name: string): number {
   let value = 0x811c9dc5;
   for (const character of name) value = Math.imul(value ^ (character.codePointAt(0) ?? 0), 0x01000193);

@@ -1,7 +1,7 @@
-// The broker's resident memory over time, from /proc, and whether it settles.
+// Samples the broker's resident memory from /proc and checks that it stabilizes.
 import { readFileSync } from 'node:fs';
 
-/** How much more than in the second quarter of the run the last may need: garbage that is not collected yet, caches that fill. */
+/** Allowed growth from the second to the last quarter of the run, for uncollected garbage and caches. */
 const SLACK_FACTOR = 1.25;
 const SLACK_BYTES = 64 * 1024 * 1024;
 
@@ -26,7 +26,7 @@ export class MemoryWatch {
     return this.#samples.at(-1) ?? 0;
   }
 
-  /** Undefined when memory settled (or cannot be seen here); else what it did. */
+  /** Describes excessive growth. Returns undefined if memory was stable or could not be measured. */
   growth(): string | undefined {
     const quarter = Math.floor(this.#samples.length / 4);
     if (quarter < 2) return undefined;
@@ -46,6 +46,6 @@ function residentBytes(pid: number): number | undefined {
     const line = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'));
     return line?.[1] === undefined ? undefined : Number(line[1]) * 1024;
   } catch {
-    return undefined; // no /proc, or the process is gone (which is found out elsewhere)
+    return undefined; // /proc is unavailable, or the process has exited (which is detected elsewhere)
   }
 }

@@ -1,10 +1,10 @@
-// Ways to spoil a good frame. Pure: bytes and random numbers in, other bytes out.
+// Mutations that corrupt a valid frame. All functions are pure, given the random source.
 import type { RandomBelow } from '../../packages/protocol/gen/random-message.ts';
 
-/** Values that length fields and counters are likeliest to be wrong with. */
+/** Boundary values for length and count fields. */
 const EDGES = [0, 1, -1, -2, 0x7f, 0x80, 0x7fff, 0x8000, 0x7fffffff, -0x80000000, 0x00ffffff, 100_000_000];
 
-/** Where the body begins: behind length, key, version and correlation id. */
+/** Offset after the length, API key, API version and correlation ID. */
 const BODY_AT = 12;
 
 type Mutation = (frame: Buffer, random: RandomBelow) => Buffer;
@@ -24,13 +24,13 @@ const mutations: readonly Mutation[] = [
     if (at + 4 <= spoiled.length) spoiled.writeInt32BE(EDGES[random(EDGES.length)]!, at);
     return spoiled;
   },
-  /** A varint of five bytes in the middle: a compact length beyond everything. */
+  /** Inserts a five-byte varint, which decodes as a huge compact length. */
   function hugeVarint(frame, random) {
     const at = BODY_AT + random(Math.max(1, frame.length - BODY_AT));
     const huge = Buffer.from([0xff, 0xff, 0xff, 0xff, random(16)]);
     return withLength(Buffer.concat([frame.subarray(0, at), huge, frame.subarray(at)]));
   },
-  /** Cut short, with a length that fits: the message ends in the middle of a field. */
+  /** Truncates the frame and adjusts its length, so that the message ends inside a field. */
   function truncate(frame, random) {
     return withLength(Buffer.from(frame.subarray(0, 4 + random(Math.max(1, frame.length - 4)))));
   },
@@ -47,7 +47,7 @@ const mutations: readonly Mutation[] = [
     if (spoiled.length >= 6) spoiled.writeInt16BE(random(2) === 0 ? random(100) : random(65536) - 32768, 4);
     return spoiled;
   },
-  /** The length says more or less than there is: what follows is read as part of this frame, or this one's end as the next. */
+  /** Sets a wrong length, so that the broker misreads the boundary between this frame and the next. */
   function wrongLength(frame, random) {
     const spoiled = Buffer.from(frame);
     const lengths = [
@@ -71,7 +71,7 @@ const mutations: readonly Mutation[] = [
   },
 ];
 
-/** One to three mutations of `frame`, which stays as it is. */
+/** Returns a copy of `frame` with one to three mutations. */
 export function mutateFrame(frame: Buffer, random: RandomBelow): Buffer {
   let spoiled = frame;
   for (let count = 1 + random(3); count > 0 && spoiled.length > 4; count--) {

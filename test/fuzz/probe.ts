@@ -1,9 +1,9 @@
-// Whether the broker still answers: ApiVersions on a new connection, again and again, beside the attack and after it.
+// Checks that the broker is responsive by sending ApiVersions on a new connection.
 import { Reader } from '@moldau/protocol';
 import { apiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
 import { Wire } from './wire.ts';
 
-/** ApiVersions v0, correlation id 9, client id null. */
+/** ApiVersions v0 with correlation ID 9 and a null client ID. */
 const ASK = Buffer.from([0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 9, 0xff, 0xff]);
 
 export interface ProbeAnswer {
@@ -11,7 +11,7 @@ export interface ProbeAnswer {
   readonly apis: { readonly apiKey: number; readonly minVersion: number; readonly maxVersion: number }[];
 }
 
-/** Rejects when there is no connection, no answer within `withinMs`, or not the right one. */
+/** Rejects if the connection fails, or if no valid response arrives within `timeoutMs`. */
 export async function probe(host: string, port: number, withinMs: number): Promise<ProbeAnswer> {
   const started = performance.now();
   using wire = await Wire.open(host, port);

@@ -1,5 +1,5 @@
-// Random requests that a broker can read: every API, every version, all fields drawn at random by the schema, then some of them
-// made plausible, so that they get past the first checks.
+// Generates well-formed random requests for every API and version. Fields are generated from the schema, and
+// some are then replaced with plausible values so that the request passes the first validation checks.
 import { ApiKey, requestHeaderVersion, Writer } from '@moldau/protocol';
 import { newRequestHeader, requestHeader } from '@moldau/protocol/generated/request-header.ts';
 import { buildBatch } from '@moldau/protocol/records/index.ts';
@@ -14,7 +14,7 @@ export interface RandomRequest {
   readonly apiVersion: number;
   readonly correlationId: number;
   readonly message: StructValue;
-  /** The whole frame, its length included. */
+  /** The complete frame, including its length. */
   readonly frame: Buffer;
 }
 
@@ -24,8 +24,8 @@ export interface ApiCodecs {
 }
 
 /**
- * Requests that change the whole cluster when they are well-formed, and so may rightly harm the normal client: moving other
- * topics' partitions, throttling every client, taking a broker out.
+ * APIs whose valid requests may legitimately harm the control client, by reassigning its partitions,
+ * throttling all clients or unregistering a broker.
  */
 const OF_THE_WHOLE_CLUSTER: ReadonlySet<number> = new Set([
   ApiKey.AlterPartitionReassignments,
@@ -38,12 +38,12 @@ const OF_THE_WHOLE_CLUSTER: ReadonlySet<number> = new Set([
   ApiKey.UpdateRaftVoter,
 ]);
 
-/** The codecs of all APIs that are thrown, by key. */
+/** Returns the codecs of the fuzzed APIs, by API key. */
 export async function apiCodecs(): Promise<ReadonlyMap<number, ApiCodecs>> {
   return new Map([...(await allApiCodecs())].filter(([key]) => !OF_THE_WHOLE_CLUSTER.has(key)));
 }
 
-/** The codecs of all APIs, by key. */
+/** Returns the codecs of all APIs, by API key. */
 export async function allApiCodecs(): Promise<ReadonlyMap<number, ApiCodecs>> {
   const all = await generatedCodecs();
   const apis = new Map<number, ApiCodecs>();
@@ -57,7 +57,7 @@ export async function allApiCodecs(): Promise<ReadonlyMap<number, ApiCodecs>> {
   return apis;
 }
 
-/** Makes random requests of the given APIs. */
+/** Generates random requests for the given APIs. */
 export class RequestMaker {
   readonly #apis: readonly ApiCodecs[];
   readonly #names: KnownNames;
@@ -90,13 +90,16 @@ export class RequestMaker {
         requestHeader.encode(writer, header, requestHeaderVersion(apiKey, apiVersion));
         request.codec.encode(writer, message, apiVersion);
       } catch {
-        continue; // a combination that the version cannot carry
+        continue; // this version cannot encode the generated values
       }
       return { apiKey, apiVersion, correlationId, message, frame: framed(writer.toBytes()) };
     }
   }
 
-  /** Replaces names, ids, waits and record sets, all the way down. Names always: random ones would create topics without end. */
+  /**
+   * Recursively replaces names, IDs, timeouts and record sets. Names are always replaced, because random
+   * names would create an unbounded number of topics.
+   */
   #makePlausible(struct: StructValue): void {
     for (const [field, value] of Object.entries(struct)) {
       if (Array.isArray(value)) {
@@ -118,7 +121,7 @@ export class RequestMaker {
     if (/^(maxWaitMs|timeoutMs|rebalanceTimeoutMs)$/.test(field)) return random(200);
     if (field === 'sessionTimeoutMs') return 6000 + random(1000);
     if (/^(partition|partitionIndex|partitionId|index)$/i.test(field) && random(4) > 0) return random(3);
-    // Creating tens of thousands of partitions is allowed, and would be all that this run does.
+    // Creating tens of thousands of partitions is valid, but would use up the whole run.
     if (/^(numPartitions|count)$/.test(field)) return random(8) - 1;
     if (/^(currentLeaderEpoch|leaderEpoch|fetchOffset|offset|replicaId)$/.test(field) && random(3) > 0)
       return random(3) - 1;

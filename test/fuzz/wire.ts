@@ -1,10 +1,11 @@
-// A connection that sends whatever bytes it is given, for better or worse, and gives back what comes as frames.
+// A raw connection that sends arbitrary bytes and splits the received bytes into frames, and a liveness probe
+// built on it.
 import { connect, type Socket } from 'node:net';
 
-/** How long a single wait may take before the broker counts as hanging, in ms. */
+/** A broker that does not respond within this time is considered hung. */
 export const HANG_MS = 10_000;
 
-/** Larger than any answer to what the attacks ask. */
+/** Larger than any response to the attacks' requests. */
 const MAX_ANSWER_BYTES = 64 * 1024 * 1024;
 
 export class Wire implements Disposable {
@@ -24,7 +25,7 @@ export class Wire implements Disposable {
     });
   }
 
-  /** Resolves to undefined when the broker refuses the connection (a limit), which is an answer too. */
+  /** Resolves to undefined if the broker refuses the connection, which is valid at a connection limit. */
   static open(host: string, port: number): Promise<Wire | undefined> {
     return new Promise((resolve) => {
       const socket = connect({ host, port, noDelay: true });
@@ -38,7 +39,7 @@ export class Wire implements Disposable {
     return this.#ended;
   }
 
-  /** Hands the bytes to the operating system; resolves too when the connection ends first (the callback comes with an error). */
+  /** Resolves when the bytes are handed to the kernel or the connection closes. Never rejects. */
   send(bytes: Uint8Array): Promise<void> {
     return new Promise((resolve) => {
       if (this.#ended || this.#socket.destroyed) return resolve();
@@ -46,7 +47,10 @@ export class Wire implements Disposable {
     });
   }
 
-  /** The next whole frame without its length; undefined when the connection ends, or when `withinMs` pass first. */
+  /**
+   * Returns the next frame without its length prefix, or undefined if the connection closes or `timeoutMs`
+   * elapses.
+   */
   async frame(withinMs = HANG_MS): Promise<Buffer | undefined> {
     const end = performance.now() + withinMs;
     while (this.#frames.length === 0 && !this.#ended && performance.now() < end) {
@@ -61,7 +65,7 @@ export class Wire implements Disposable {
     return this.#frames.shift();
   }
 
-  /** Resolves when the broker has closed the connection, true; false when it has not within the time. */
+  /** Resolves to true when the broker closes the connection, or to false after `timeoutMs`. */
   async closed(withinMs = HANG_MS): Promise<boolean> {
     while (!this.#ended) {
       const frame = await this.frame(withinMs);
@@ -70,12 +74,12 @@ export class Wire implements Disposable {
     return this.#ended;
   }
 
-  /** Stops reading: what the broker answers stays in the kernel's buffers, then in the broker's. */
+  /** Stops reading, so that responses accumulate in the kernel's buffers and then in the broker. */
   stopReading(): void {
     this.#socket.pause();
   }
 
-  /** Ends without the closing handshake: the broker gets a reset. */
+  /** Closes the connection with a TCP reset. */
   reset(): void {
     this.#socket.resetAndDestroy();
   }
@@ -100,7 +104,7 @@ export class Wire implements Disposable {
   }
 }
 
-/** A frame: the length, then the bytes. */
+/** Prefixes the body with a length. */
 export function framed(body: Uint8Array, length: number = body.length): Buffer {
   const head = Buffer.alloc(4);
   head.writeInt32BE(length | 0);

@@ -1,4 +1,5 @@
-// What an attack works with: the broker, what is in it, normal clients beside it, and the judgement on what the attack has done to others.
+// The harness in which attacks run. It owns the broker, its fixture and the normal clients, and checks how
+// each attack affected them.
 import { randomBelow, type RandomBelow } from '../../packages/protocol/gen/random-message.ts';
 import type { ApiCodecs } from '../fuzz/random-request.ts';
 import type { BrokerUnderAttack } from './broker-under-attack.ts';
@@ -9,7 +10,7 @@ import { NormalLoad, type Request } from './normal-load.ts';
 import { forgetPeak, memoryOf } from './process-figures.ts';
 import { makeWorld, type World } from './world.ts';
 
-/** What is being done, for the findings. */
+/** Identifies an attack case in findings. */
 export interface Deed {
   readonly api: string;
   readonly version?: number;
@@ -18,27 +19,31 @@ export interface Deed {
 }
 
 /**
- * How long the event loop may work while a normal client waits, in round trips to an idle broker. A slice of work is 2 ms, and a produce request waits for
- * some of them; what comes in between are pieces that cannot be cut: a collection of garbage, sixty connections that are read from.
+ * Maximum event loop CPU time while a normal request is waiting, as a multiple of one request to an idle
+ * broker. A time slice is 2 ms, and a Produce request waits for several. Between slices there is also work
+ * that cannot yield, such as garbage collection or reading from sixty connections.
  */
 const MOST_ROUND_TRIPS = 300;
-/** A wait without work of the event loop: someone else's bytes hold the client's back. In ms, beside what the machine does to the other client. */
+/**
+ * Maximum wall-clock latency when the event loop is not busy, as when an attacker holds the shared request
+ * memory. An allowance for the idle broker's latency is added.
+ */
 const SILENCE_MS = 1500;
-/** How often a case is repeated at most that something was measured in. */
+/** Maximum number of times a case is repeated to confirm a measured finding. */
 const REPETITIONS = 2;
 
 export interface ArenaOptions {
   readonly broker: BrokerUnderAttack;
-  /** Another one that nobody attacks: what its client feels is the machine's doing. */
+  /** A second broker that is not attacked. Its latency shows the effect of machine load alone. */
   readonly idle: BrokerUnderAttack;
   readonly findings: Findings;
-  /** What the broker offers, and the attacks are to use. */
+  /** The APIs to attack. */
   readonly apis: readonly ApiCodecs[];
-  /** What the process may take of the memory, in bytes. */
+  /** The broker's documented memory limit, in bytes. */
   readonly statedMemory: number;
 }
 
-/** The normal clients of one life of the broker's data. */
+/** The fixture and the normal clients of one data directory. */
 interface Neighbours {
   readonly world: World;
   readonly bystander: Bystander;
@@ -56,9 +61,9 @@ export class Arena {
   #seed = 0;
   #attempts = 0;
   #mayGoOn: (attempts: number) => boolean = () => false;
-  /** What the broker has not come through: the next attempt gets another one. */
+  /** The case that left the broker unusable, if any. The next attempt then gets a new broker. */
   #spoilt: Deed | undefined;
-  /** Numbers of the attack that runs, the same ones each time an attempt is repeated. */
+  /** Random source of the current attempt. A repeated attempt gets the same numbers. */
   random: RandomBelow = () => 0;
 
   private constructor(options: ArenaOptions, control: Bystander, neighbours: Neighbours) {
@@ -85,7 +90,7 @@ export class Arena {
     return this.#neighbours.world;
   }
 
-  /** Whether the attack is to make no further attempt. */
+  /** Whether the current attack has used up its budget. */
   get over(): boolean {
     return !this.#mayGoOn(this.#attempts);
   }
@@ -98,8 +103,8 @@ export class Arena {
   }
 
   /**
-   * One case of an attack, with its judgement. What is measured in it may be the doing of the machine, or of the cases before: it counts when it shows again
-   * in one of the repetitions, each in a broker that has just started.
+   * Runs one case of an attack. A measured finding may be caused by machine load or by earlier cases, so it
+   * is reported only if it recurs on a freshly started broker.
    */
   async attempt(one: () => Promise<void>): Promise<void> {
     this.#attempts++;
@@ -120,7 +125,7 @@ export class Arena {
     for (const finding of doubtful) this.findings.addOnce(finding);
   }
 
-  /** An attacker that has to give up has met with something, and the others have to be looked at all the same. */
+  /** Runs a case. If the attack throws, records a finding and still checks the normal clients. */
   async #throughout(one: () => Promise<void>): Promise<void> {
     try {
       await one();
@@ -132,14 +137,15 @@ export class Arena {
     }
   }
 
-  /** A number that was not given before. */
+  /** Returns a unique number for a request. */
   nextCall(): number {
     return ++this.#calls;
   }
 
   /**
-   * Whether the broker and the normal clients have come through what was done. A broker that has not is not used for the next attempt.
-   * @param stuck the broker does not answer the attacker either: it is ended, not waited for
+   * Checks the broker and the normal clients after a case. If either was harmed, the broker is replaced
+   * before the next attempt.
+   * @param stuck the broker did not respond to the attacker either, and must be replaced
    */
   async judge(deed: Deed, stuck = false): Promise<void> {
     if (!this.broker.alive) {
@@ -157,7 +163,7 @@ export class Arena {
     if (stuck || tooMuch || hurt || waits.trouble !== undefined) this.#spoilt = deed;
   }
 
-  /** The broker is ended without a word and starts over what it has: everything acknowledged is there. */
+  /** Kills and restarts the broker, then checks that every acknowledged record is still stored. */
   async judgeRestart(): Promise<void> {
     const deed: Deed = { api: 'all', where: 'a restart after it all' };
     if (await this.#restart(deed)) await this.#askLoad(deed, 'check');
@@ -182,7 +188,7 @@ export class Arena {
     if (peak <= this.#statedMemory) return false;
     const figure = `${megabytes(peak)} at the peak, stated are ${megabytes(this.#statedMemory)}`;
     this.findings.add({ ...deed, kind: 'memory', size: peak, figure });
-    // What V8 has once, it keeps for a while: what follows begins with a broker that is not to blame for it.
+    // V8 is slow to release memory, so the next case needs a fresh broker.
     return true;
   }
 
@@ -212,7 +218,9 @@ export class Arena {
     }
   }
 
-  /** Whether it starts over its data, then a new broker with everything that attacks need. */
+  /**
+   * Checks that the broker can restart on its data, then replaces it with an empty broker and a new fixture.
+   */
   async #revive(deed: Deed): Promise<void> {
     this.#neighbours.bystander.stop();
     this.#neighbours.load.stop();
@@ -222,7 +230,7 @@ export class Arena {
   }
 }
 
-/** Everyone moves into an empty broker. */
+/** Creates the fixture and starts the normal clients on an empty broker. */
 async function move(broker: BrokerUnderAttack): Promise<Neighbours> {
   const world = await makeWorld(broker.port);
   const [bystander, load] = await Promise.all([
@@ -238,7 +246,7 @@ export function megabytes(bytes: number): string {
   return `${(bytes / 2 ** 20).toFixed(0)} MB`;
 }
 
-/** The last line of the log that says something. */
+/** Returns the last error line of the log, or its last line if there is none. */
 function lastLine(log: string): string {
   const lines = log
     .split('\n')

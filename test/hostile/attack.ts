@@ -1,14 +1,14 @@
 import type { Arena } from './arena.ts';
 
 /**
- * An attack is one file in attacks/, named by what it does. It makes one `arena.attempt` after the other until it has done everything, or `arena.over`, and
- * says what it has done.
+ * An attack, defined in attacks/. `run` calls `harness.attempt` for each case until it has no more cases or
+ * `harness.exhausted` is true, and returns a summary.
  */
 export interface Attack {
   readonly name: string;
-  /** Its part of the time, beside the others. */
+  /** Share of the total time, relative to the other attacks. */
   readonly weight: number;
-  /** How many attempts the short form makes; undefined: one for every API. */
+  /** Number of attempts in a `--short` run. Default: one per API. */
   readonly short?: number;
   run(arena: Arena): Promise<string>;
 }

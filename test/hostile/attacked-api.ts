@@ -1,13 +1,13 @@
-// An API as attacks speak of it.
+// Helpers that name and order attack cases by API.
 import type { ApiCodecs } from '../fuzz/random-request.ts';
 import type { RandomBelow } from '../../packages/protocol/gen/random-message.ts';
 
-/** Kafka's name: `Fetch`. */
+/** Returns Kafka's name of the API, such as `Fetch`. */
 export function apiName({ request }: ApiCodecs): string {
   return request.message.name.replace(/Request$/, '');
 }
 
-/** Of each API one, then of each API another one, and so on: whatever the time is enough for, no API is left out. */
+/** Orders cases round-robin by API, so that even a short run covers every API. */
 export function everyApiFirst<T extends { readonly api: ApiCodecs }>(cases: readonly T[]): T[] {
   const before = new Map<ApiCodecs, number>();
   const ranked = cases.map((one) => {

@@ -1,5 +1,5 @@
-// The broker that is attacked: a process over a data folder that outlives it, from this checkout or another one. When an attack has ended it, or keeps it
-// from answering, it is started again, and what kept it from starting is a finding.
+// The broker process under attack, from this checkout or another. It can be restarted on its data directory
+// after an attack has crashed or hung it.
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,14 +8,14 @@ import { BrokerProcess } from '../crash/broker-process.ts';
 import { processorMs } from './process-figures.ts';
 
 export interface BrokerOptions {
-  /** The checkout whose broker it is. */
+  /** Root directory of the checkout that provides the broker. */
   readonly root: string;
   readonly port: number;
-  /** Of V8, in MB. */
+  /** V8 heap limit, in MB. */
   readonly heapMb: number;
 }
 
-/** So far behind the port of the open listener; between them are those of the broker that nobody attacks. */
+/** Offsets from the plaintext port. The idle broker uses the ports in between. */
 const LOGIN_PORT = 2;
 const TLS_PORT = 4;
 const CERTIFICATE = 'broker.pem';
@@ -24,7 +24,7 @@ export class BrokerUnderAttack {
   readonly #options: BrokerOptions;
   #data: string;
   #process: BrokerProcess;
-  /** Time on the processor of the processes before this one, in ms. */
+  /** CPU time of the earlier processes, in ms. */
   #workedBefore = 0;
 
   private constructor(options: BrokerOptions, data: string) {
@@ -48,12 +48,12 @@ export class BrokerUnderAttack {
     return this.#process.port;
   }
 
-  /** Where clients have to log in. */
+  /** Port of the SASL listener. */
   get loginPort(): number {
     return this.port + LOGIN_PORT;
   }
 
-  /** Where they have to speak TLS. */
+  /** Port of the TLS listener. */
   get tlsPort(): number {
     return this.port + TLS_PORT;
   }
@@ -62,7 +62,7 @@ export class BrokerUnderAttack {
     return this.#process.pid;
   }
 
-  /** Time on the processor, in ms, of all its lives. */
+  /** Total CPU time across restarts, in ms. */
   get workedMs(): number {
     return this.#workedBefore + processorMs(this.pid);
   }
@@ -75,14 +75,17 @@ export class BrokerUnderAttack {
     return this.#process.running;
   }
 
-  /** SIGKILL, or SIGTERM with `politely`, and a start over the same data. @throws when it does not become ready */
+  /**
+   * Restarts the broker on the same data. Sends SIGKILL, or SIGTERM if `graceful` is set.
+   * @throws if the broker does not become ready
+   */
   async restart(politely = false): Promise<void> {
     this.#workedBefore = this.workedMs;
     await (politely ? this.#process.stop() : this.#process.kill());
     await this.#process.start();
   }
 
-  /** The same over an empty folder. */
+  /** Kills the broker and starts a new one on an empty directory. */
   async startAnew(): Promise<void> {
     this.#workedBefore = this.workedMs;
     await this.#process.kill();

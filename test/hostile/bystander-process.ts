@@ -1,8 +1,8 @@
-// A normal client in a process of its own: one request after the other, all of them small, and how long each of them waits. It is forked by bystander.ts
-// and tells it the longest waits since the last question.
+// The control client's process, forked by `test/hostile/bystander.ts`. It sends small requests one at a time,
+// and reports their latency since the previous report whenever the parent asks.
 //
-// Waits are measured twice: on the clock, and in the time that the broker's event loop was on the processor meanwhile. The second does not grow when
-// the machine is busy with something else.
+// Latency is measured both in wall-clock time and in CPU time of the broker's event loop. The latter does not
+// grow when the machine is busy.
 import { Reader, type Codec } from '@moldau/protocol';
 import {
   apiVersionsRequest,
@@ -41,23 +41,23 @@ import { Connection } from './connection.ts';
 import { eventLoopMs } from './process-figures.ts';
 
 export interface Waits {
-  /** Requests that were answered since the last question. */
+  /** Number of responses since the previous report. */
   readonly answers: number;
-  /** The longest wait on the clock, in ms, one that is not over included, and of which request. */
+  /** The longest wall-clock latency in ms, including a request in flight. `longestApi` names the request. */
   readonly longestMs: number;
   readonly longestOf: string;
-  /** The most time that the event loop was on the processor during one wait, in ms, and of which request. */
+  /** The most event loop CPU time during one request, in ms. `maxCpuApi` names the request. */
   readonly workedMs: number;
   readonly workedOf: string;
-  /** The median of both. */
+  /** Median wall-clock latency, in ms. `medianCpuMs` is the median CPU time. */
   readonly usualMs: number;
   readonly usualWorkedMs: number;
-  /** Undefined, or what a normal client must not see: an error, a closed connection. */
+  /** The first error or disconnect since the previous report, if any. */
   readonly trouble: string | undefined;
 }
 
 const TOPIC = 'bystander';
-/** Between two requests, in ms. */
+/** Delay between two rounds of requests. */
 const PAUSE_MS = 10;
 
 const port = Number(process.argv[2]);
@@ -97,7 +97,7 @@ function wrong(what: string, errorCode: number | undefined): void {
   if (errorCode !== 0) trouble ??= `${what}: error ${errorCode}`;
 }
 
-/** Versions without tag sections: the answers' headers are a correlation id. */
+/** Uses only non-flexible versions, whose response header is just a correlation ID. */
 async function round(connection: Connection): Promise<void> {
   await ask(connection, apiVersionsRequest, apiVersionsResponse, 2, newApiVersionsRequest());
   const topics = [newMetadataRequestTopic({ name: TOPIC })];

@@ -1,4 +1,5 @@
-// A normal client beside the attack, and another one beside an idle broker: what both of them feel is the machine's doing, not the attack's.
+// A control client that measures request latency. One runs against the attacked broker and one against an
+// idle broker, which separates the attack's effect from machine load.
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
@@ -11,14 +12,14 @@ export class Bystander {
     this.#process = child;
   }
 
-  /** Resolves when its first request has been answered. */
+  /** Resolves once the client has received its first response. */
   static async start(port: number, pid: number): Promise<Bystander> {
     const child = fork(join(import.meta.dirname, 'bystander-process.ts'), [String(port), String(pid)]);
     await once(child, 'message');
     return new Bystander(child);
   }
 
-  /** The waits since the last question. */
+  /** Returns the latencies since the previous call. */
   async waits(): Promise<Waits> {
     this.#process.send('waits');
     const [waits] = (await once(this.#process, 'message')) as [Waits];

@@ -1,11 +1,12 @@
-// One connection of an attacker: sends whatever bytes it is given, in the pieces that it is told, and reads answers when it likes.
+// An attacker's connection. It sends arbitrary bytes in arbitrary chunks, and can delay or stop reading
+// responses.
 import { connect, type Socket } from 'node:net';
 
 export type Answer =
   | { readonly kind: 'frame'; readonly bytes: Buffer }
-  /** The broker ended the connection. */
+  /** The broker closed the connection. */
   | { readonly kind: 'closed' }
-  /** Nothing came in time. */
+  /** No response arrived in time. */
   | { readonly kind: 'silent' };
 
 export class Connection implements Disposable {
@@ -31,7 +32,7 @@ export class Connection implements Disposable {
     });
   }
 
-  /** Resolves when it is open, or refused: then it is closed. */
+  /** Resolves once connected. If the connection is refused, resolves to a closed connection. */
   static open(port: number): Promise<Connection> {
     return new Promise((resolve) => {
       const socket = connect({ port, host: '127.0.0.1', noDelay: true });
@@ -45,7 +46,7 @@ export class Connection implements Disposable {
     return this.#closed;
   }
 
-  /** Resolves when the kernel has taken the bytes, true; or when the connection has ended or `withinMs` are over, false. */
+  /** Resolves to true once the kernel has accepted the bytes, or to false on disconnect or timeout. */
   send(bytes: Uint8Array, withinMs = 60_000): Promise<boolean> {
     return new Promise((resolve) => {
       if (this.#closed) return resolve(false);
@@ -57,7 +58,7 @@ export class Connection implements Disposable {
     });
   }
 
-  /** The next whole frame without its length. */
+  /** Reads the next frame, without its length prefix. */
   async answer(withinMs: number): Promise<Answer> {
     const end = performance.now() + withinMs;
     for (;;) {
@@ -76,17 +77,17 @@ export class Connection implements Disposable {
     }
   }
 
-  /** What comes from now on stays with the kernel, and then with the broker. */
+  /** Stops reading, so that responses accumulate in the kernel and then in the broker. */
   stopReading(): void {
     this.#socket.pause();
   }
 
-  /** Reads what there is in one piece, at most 64 KB, and the next so many ms later. */
+  /** Limits reading to one chunk of at most 64 KB per `intervalMs`. */
   sip(everyMs: number): void {
     this.#sipMs = everyMs;
   }
 
-  /** Ends without a word: the broker gets a reset. */
+  /** Closes the connection with a TCP reset. */
   reset(): void {
     this.#socket.resetAndDestroy();
   }

@@ -1,5 +1,5 @@
-// One request of a given shape, sent and answered, with what it has cost the broker. That the answer is one to this request, can be read, and is no
-// UNKNOWN_SERVER_ERROR is looked at here, for all attacks.
+// Sends one request, reads the response and measures the broker's CPU time. Also checks that the response
+// matches the request, can be decoded and contains no UNKNOWN_SERVER_ERROR.
 import { Reader, responseHeaderVersion } from '@moldau/protocol';
 import { responseHeader } from '@moldau/protocol/generated/response-header.ts';
 import type { ApiCodecs } from '../fuzz/random-request.ts';
@@ -8,23 +8,23 @@ import type { Answer, Connection } from './connection.ts';
 import { processorMs } from './process-figures.ts';
 
 const UNKNOWN_SERVER_ERROR = -1;
-/** Answers beyond this are not decoded: that the broker lives is what counts there. */
+/** Larger responses are not decoded. For those, it is enough that the broker survives. */
 const DECODED_BYTES = 16 * 2 ** 20;
 const MAX_ELEMENTS = 20_000_000;
 
-/** Without an answer for longer than this many times the patience, on the clock, is too long on any machine. */
+/** The wall-clock timeout, as a multiple of the CPU timeout. */
 const MOST_CLOCK = 4;
 
 export interface Cost {
   readonly answer: Answer['kind'];
   readonly answerBytes: number;
-  /** Of the whole process, in ms. */
+  /** CPU time of the whole broker process, in ms. */
   readonly processorMs: number;
 }
 
 /**
- * The next answer. Patience is measured in the broker's work: on a busy machine it gets little done in a second.
- * @param patienceMs on the processor
+ * Reads the next response. The timeout is in broker CPU time, so that a busy machine does not trigger it.
+ * @param timeoutMs broker CPU time in ms
  */
 export async function patientAnswer(
   { broker }: Arena,

@@ -1,4 +1,4 @@
-// A topic with something in it, so that there is much to read.
+// Creates topics and fills them with data.
 import {
   createTopicsRequest,
   createTopicsResponse,
@@ -18,7 +18,7 @@ import { WireClient } from '../crash/wire-client.ts';
 
 const MEGABYTE = 1_000_000;
 
-/** The same again is harmless. */
+/** Creates a topic. Does nothing if the topic exists. */
 export async function createTopic(
   client: WireClient,
   name: string,

@@ -1,21 +1,24 @@
-// What was found, one line a kind of fault: the versions in which it shows are gathered, and the worst figure is kept.
+// Collects findings. Those with the same kind, API and location share one line, which lists the affected
+// versions and shows the worst case.
 
 export interface Finding {
-  /** `grows`, `others wait`, `closed` ... */
+  /** For example `superlinear cost` or `event loop stall`. */
   readonly kind: string;
-  /** Kafka's name of the API, or of the attack where it is about none. */
+  /** Kafka's name of the API, or a placeholder if the attack targets no particular API. */
   readonly api: string;
   readonly version?: number;
-  /** The array or field, and what was in it. */
+  /** The array or field, and its content. */
   readonly where: string;
-  /** How much of it, where that is no part of the figure. */
+  /** The size of the attack, if `detail` does not include it. */
   readonly amount?: string;
-  /** How bad, for comparison among findings of the same line. */
+  /** Severity, used to pick the worst finding of a line. */
   readonly size?: number;
   readonly figure: string;
 }
 
-/** Kinds that are measured, so that a busy machine can bring them about. The others are true if they show once. */
+/**
+ * Kinds that depend on measurements, which a busy machine can distort. The other kinds need no confirmation.
+ */
 const MEASURED: ReadonlySet<string> = new Set([
   'grows',
   'others wait',
@@ -31,7 +34,7 @@ export class Findings {
   readonly #once: string[] = [];
   #doubtful: Finding[] | undefined;
 
-  /** What was measured while `deed` was done. It does not count yet. */
+  /** Runs `action` and returns its measured findings instead of recording them. */
   async doubtful(deed: () => Promise<void>): Promise<readonly Finding[]> {
     const found: Finding[] = [];
     this.#doubtful = found;
@@ -62,7 +65,7 @@ export class Findings {
     if ((finding.size ?? 0) > (known.worst.size ?? 0)) known.worst = finding;
   }
 
-  /** What did not show again: to be looked at, and no failure. */
+  /** Records a finding that did not recur. It is printed but does not fail the run. */
   addOnce(finding: Finding): void {
     this.#once.push(line(finding));
   }
@@ -90,7 +93,7 @@ function line(
   return `${kind}: ${api}${named}, ${where}: ${amount === undefined ? '' : `${amount}: `}${figure}`;
 }
 
-/** `v2-4 v7` */
+/** Formats versions as ranges, such as `v2-4 v7`. */
 function ranges(versions: readonly number[]): string {
   const parts: { from: number; to: number }[] = [];
   for (const version of versions.toSorted((a, b) => a - b)) {

@@ -1,4 +1,4 @@
-// What a client sends to log in, a frame each.
+// Builds SaslHandshake and SaslAuthenticate frames.
 import { requestFrame } from '@moldau/protocol/request-frame.ts';
 import {
   newSaslAuthenticateRequest,

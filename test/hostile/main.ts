@@ -1,4 +1,5 @@
-// The hostile suite: see README.md.
+// `npm run test:hostile`: attacks a broker with expensive but well-formed requests while normal clients use
+// it. See README.md.
 import { dirname, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { freePorts } from '../crash/free-ports.ts';
@@ -24,9 +25,9 @@ const { values } = parseArgs({
   },
 });
 
-/** The short form does the same in each run: a change that it finds fault with is to blame. */
+/** `--short` uses a fixed seed, so that a new failure points to a code change. */
 const SHORT_SEED = 1;
-/** It ends by the work that was done, not by the clock: on a busy machine it takes longer, and does not do less. In ms on the processor. */
+/** The budget of a `--short` run is CPU time, so a busy machine takes longer but covers the same cases. */
 const SHORT_WORK_MS = 55_000;
 
 async function main(): Promise<number> {
@@ -47,7 +48,8 @@ async function main(): Promise<number> {
     process.stdout.write(`hostile: seed ${seed}, ${length}, ${apis.length} APIs\n`);
     const arena = await Arena.open({ broker, idle, findings, apis, statedMemory: statedMemory(heapMb) });
     try {
-      // In the short form the smallest attacks are first: what they leave over is enough for one case of every API.
+      // A `--short` run starts with the smallest attacks. The remaining budget then covers one case of every
+      // API.
       await runAll(
         short ? attacks.toReversed() : attacks,
         arena,
@@ -77,7 +79,7 @@ async function runAll(attacks: readonly Attack[], arena: Arena, seed: number, ms
   for (const attack of attacks) {
     const { name, weight, short } = attack;
     const [begin, worked] = [performance.now(), workedMs()];
-    // What the others have left over, or taken too much.
+    // Divide the remaining budget, so that earlier attacks' savings and overruns carry over.
     const share = nowMs() + ((end - nowMs()) * weight) / weights;
     const most = values.short ? (short ?? arena.apis.length) : Infinity;
     arena.beginAttack(
@@ -98,7 +100,10 @@ async function offered(port: number): Promise<readonly ApiCodecs[]> {
   return [...(await allApiCodecs()).values()].filter(({ request }) => keys.has(request.message.apiKey));
 }
 
-/** `only` has names of attacks and of APIs; what is not named by either is not limited. */
+/**
+ * Selects the attacks and APIs named in `only`. If it names no attack or no API, all of that kind are
+ * selected.
+ */
 function chosen(
   offeredApis: readonly ApiCodecs[],
   only: readonly string[],
@@ -115,7 +120,7 @@ function chosen(
   };
 }
 
-/** A number for a name (FNV-1a). */
+/** FNV-1a. */
 function hash(name: string): number {
   let value = 0x811c9dc5;
   for (const character of name) value = Math.imul(value ^ (character.codePointAt(0) ?? 0), 0x01000193);

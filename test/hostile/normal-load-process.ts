@@ -1,23 +1,23 @@
-// Normal clients in a process of their own: a producer, and a consumer of a group, with our own client. Forked by normal-load.ts; asked, they say what
-// has gone wrong, and which acknowledged records are not there.
+// The normal load's process, forked by normal-load.ts. It runs a producer and a group consumer with Moldau's
+// client, and reports errors and lost records when the parent asks.
 import { connect } from '@moldau/client';
 import type { Request, Report } from './normal-load.ts';
 
 const TOPIC = 'normal';
 const GROUP = 'normal';
-/** Every so many ms so many records of a kilobyte. */
+/** The producer sends RECORDS_PER_INTERVAL records of 1 KB at this interval. */
 const EVERY_MS = 50;
 const AT_A_TIME = 10;
 const VALUE_BYTES = 1000;
-/** For all that was acknowledged to be read, in ms. */
+/** Timeout for reading all acknowledged records. */
 const PATIENCE_MS = 60_000;
 
 const kafka = connect({ brokers: [`127.0.0.1:${process.argv[2]}`] });
 const producer = kafka.producer();
 const acknowledged = new Set<number>();
-/** Of them, those that the group has not read yet. */
+/** Acknowledged records that the group has not read yet. */
 const unread = new Set<number>();
-/** Read before the producer knew that they are stored. */
+/** Records that were read before the producer received their acknowledgement. */
 const early = new Set<number>();
 let next = 0;
 let trouble: string | undefined;
@@ -48,7 +48,10 @@ async function consume(): Promise<void> {
   }
 }
 
-/** All that was acknowledged, from the first offset on, by someone who has read nothing yet. */
+/**
+ * Reads the topic from the start with a new consumer, and returns the number of acknowledged records that are
+ * missing.
+ */
 async function missing(): Promise<number> {
   const left = new Set(acknowledged);
   const consumer = kafka.consumer({ assign: [{ topic: TOPIC, partition: 0 }], from: 'earliest' });

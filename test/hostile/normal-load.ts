@@ -1,18 +1,20 @@
-// The load that every broker has: some producers and consumers, beside the attack. What they see of it is what the suite is about.
+// A normal producer and consumer that run during the attacks. They must not be affected.
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 
-/** `check` ends the producing, and looks for every acknowledged record. */
+/**
+ * `poll` returns the current counts. `check` also stops the producer and verifies every acknowledged record.
+ */
 export type Request = 'look' | 'check';
 
 export interface Report {
   readonly acknowledged: number;
-  /** Acknowledged and not read by the group: normal for a moment, not after `check`. */
+  /** Acknowledged records that the group has not read. Must be 0 after `check`. */
   readonly unread: number;
-  /** Acknowledged and not there. */
+  /** Acknowledged records that are not stored. */
   readonly lost: number;
-  /** The first error that an application saw since the last question. */
+  /** The first error that the application saw since the previous report. */
   readonly trouble: string | undefined;
 }
 
@@ -23,7 +25,7 @@ export class NormalLoad {
     this.#process = child;
   }
 
-  /** Resolves when the first record is stored. */
+  /** Resolves once the first record is acknowledged. */
   static async start(port: number): Promise<NormalLoad> {
     const child = fork(join(import.meta.dirname, 'normal-load-process.ts'), [String(port)]);
     await once(child, 'message');

@@ -1,4 +1,4 @@
-// A whole request of any API: plausible values, one array with as many elements as wanted.
+// Builds a request for any API, with plausible values and one array of a chosen length.
 import { requestFrame } from '@moldau/protocol/request-frame.ts';
 import type { ApiCodecs } from '../fuzz/random-request.ts';
 import type { Arena } from './arena.ts';
@@ -9,14 +9,14 @@ import { shapedMessage, type FieldPath, type ValueOf } from './request-shape.ts'
 export interface Shape {
   readonly api: ApiCodecs;
   readonly version: number;
-  /** The array with `count` elements; undefined: one in each. */
+  /** The array that gets `count` elements. If undefined, every array has one element. */
   readonly array?: FieldPath | undefined;
   readonly count?: number;
   /** Default: distinct. */
   readonly filling?: Filling;
-  /** Of configs. Default: topic. */
+  /** Resource type for the config APIs. Default: topic. */
   readonly resourceType?: number;
-  /** A value of its own for some field; undefined: the plausible one. */
+  /** Overrides field values. Returns undefined to keep the plausible value. */
   readonly given?: ValueOf;
 }
 

@@ -1,25 +1,28 @@
-// Values that get a request past the first checks: names of what exists or does not, numbers in their range. By the field's name; where the same name means
-// something else, by API and path.
+// Builds requests whose values get past the broker's first validation checks. Rules are selected by field
+// name, or by API and path where a name has several meanings.
 import { buildBatch } from '@moldau/protocol/records/index.ts';
 import type { Value } from '../../packages/protocol/gen/interpreter.ts';
 import type { FieldSchema } from '../../packages/protocol/gen/schema.ts';
 import type { FieldPath, ValueOf } from './request-shape.ts';
 import { HELD_GROUP, HELD_TRANSACTION, WIDE_PARTITIONS, type World } from './world.ts';
 
-/** What the elements of an array name: each another thing that exists (as far as they go), all the same one, or each something that does not exist. */
+/**
+ * What an array's elements refer to: different existing resources (as far as there are enough), the same
+ * resource, or resources that do not exist.
+ */
 export type Filling = 'distinct' | 'repeated' | 'unknown';
 export const FILLINGS: readonly Filling[] = ['distinct', 'repeated', 'unknown'];
 
 export interface Naming {
   readonly api: string;
   readonly version: number;
-  /** The array with many elements. */
+  /** The array that has many elements. */
   readonly target: FieldPath | undefined;
   readonly filling: Filling;
   readonly world: World;
-  /** A number that no other request has. */
+  /** Unique for each request. */
   readonly call: number;
-  /** Of configs: topic, broker, logger, client metrics, group. */
+  /** Resource type for the config APIs: topic, broker, logger, client metrics or group. */
   readonly resourceType: number;
 }
 
@@ -51,7 +54,7 @@ const topicId: Rule = ({ filling, world }, index) => {
 };
 const partition: Rule = ({ filling, target }, index) => {
   if (filling === 'unknown') return NOT_A_PARTITION + index;
-  // The many topics have one partition each.
+  // When the long array lists topics, use partition 0, because most topics have only one partition.
   const many = /partition/i.test(target?.split('.').at(-1) ?? '');
   return filling === 'repeated' || !many ? 0 : index % WIDE_PARTITIONS;
 };
@@ -67,7 +70,7 @@ const resourceName: Rule = (naming, index, field) => {
       return named('thing')(naming, index, field);
   }
 };
-/** The group's only member where there is one to be. */
+/** The member ID of the fixture's group. */
 const heldMember: Rule = ({ world }) => world.memberId;
 
 const BY_FIELD: Readonly<Record<string, Rule>> = {
@@ -117,7 +120,7 @@ const BY_FIELD: Readonly<Record<string, Rule>> = {
   allowAutoTopicCreation: always(false),
 };
 
-/** `API.path`; a rule here wins. */
+/** Keyed by `API.path`. Takes precedence over BY_FIELD. */
 const BY_PATH: Readonly<Record<string, Rule>> = {
   ...topicNames([
     'AddPartitionsToTxn.transactions.topics.name',
@@ -179,7 +182,7 @@ const BY_PATH: Readonly<Record<string, Rule>> = {
   'DeleteAcls.filters.hostFilter': always(null),
   'DeleteAcls.filters.operation': always(1),
   'DeleteAcls.filters.permissionType': always(1),
-  // What exists is needed by the other requests.
+  // Delete only names that do not exist, because other requests need the fixture.
   'DeleteGroups.groupsNames.': named('none'),
   'DeleteTopics.topics.name': ({ version }, index) => (version % 2 === 0 ? `none-${index}` : null),
   'DeleteTopics.topics.topicId': always(Buffer.alloc(16)),
@@ -201,7 +204,7 @@ const BY_PATH: Readonly<Record<string, Rule>> = {
   'InitProducerId.transactionTimeoutMs': always(1000),
   'InitProducerId.producerId': always(-1),
   'InitProducerId.producerEpoch': always(-1),
-  // A static member needs no id, so that its protocols are looked at.
+  // A static member needs no member ID, so the broker goes on to process its protocols.
   'JoinGroup.groupId': ({ call }) => `joined-${call}`,
   'JoinGroup.groupInstanceId': always('static'),
   'JoinGroup.sessionTimeoutMs': always(6000),
@@ -221,13 +224,13 @@ const BY_PATH: Readonly<Record<string, Rule>> = {
   'OffsetFetch.groups.memberId': always(null),
   'OffsetFetch.groups.memberEpoch': always(-1),
   'Produce.transactionalId': always(null),
-  // A new session, which any member may begin with whatever topics.
+  // Opens a new share session, which any member may do for any topics.
   'ShareFetch.memberId': always('AAAAAAAAAAAAAAAAAAAAAQ'),
   'ShareFetch.shareSessionEpoch': always(0),
   'ShareFetch.maxRecords': always(100),
   'ShareFetch.maxBytes': always(1_000_000),
   'ShareFetch.topics.partitions.acknowledgementBatches': always([]),
-  // A member that joins, and tells what the application is made of.
+  // A joining member that sends its topology.
   'StreamsGroupHeartbeat.groupId': ({ call }) => `streams-${call}`,
   'StreamsGroupHeartbeat.memberId': always('AAAAAAAAAAAAAAAAAAAAAQ'),
   'StreamsGroupHeartbeat.rebalanceTimeoutMs': always(1000),
@@ -250,10 +253,10 @@ const BY_PATH: Readonly<Record<string, Rule>> = {
   'WriteTxnMarkers.markers.producerId': (_, index) => 1_000_000 + index,
 };
 
-/** The values of one request. */
+/** Returns the value provider for one request. */
 export function plausible(naming: Naming): ValueOf {
   return (path: FieldPath, field, index) => {
-    // `path.` is an element of the array at `path`: a name of its own, since the whole array may have a rule too.
+    // `path.` addresses an element of the array at `path`. The array as a whole may have a separate rule.
     const element = path.endsWith('.');
     const rule = BY_PATH[`${naming.api}.${path}`] ?? BY_FIELD[field.name];
     if (field.type.kind === 'array' && !element) {
@@ -263,7 +266,7 @@ export function plausible(naming: Naming): ValueOf {
   };
 }
 
-/** Metadata by id is possible from version 12 on: asked so in the odd ones. */
+/** Metadata supports topic IDs from version 12. Use them in odd versions. */
 function byId({ version }: Naming): boolean {
   return version >= 12 && version % 2 === 1;
 }

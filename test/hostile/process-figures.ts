@@ -1,29 +1,28 @@
-// What the kernel knows of another process, from /proc: time on the processor and memory. Linux only, as the suite is.
+// Reads another process's CPU time and memory from /proc. Linux only, like the rest of the suite.
 //
-// Time on the processor, not time on the clock, is what makes this suite's statements hold on a loaded machine: a process that waits for its turn does
-// not get older by it.
+// The suite measures CPU time instead of wall-clock time, so that its results also hold on a loaded machine.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 
-/** Time on the processor of all threads of the process together, in ms. 0 when it is gone. */
+/** Returns the CPU time of all threads in ms, or 0 if the process has exited. */
 export function processorMs(pid: number): number {
   let ms = 0;
   try {
     for (const thread of readdirSync(`/proc/${pid}/task`)) ms += scheduled(`/proc/${pid}/task/${thread}`);
   } catch {
-    // A thread ended between the two, or all of them.
+    // A thread or the whole process exited during the scan.
   }
   return ms;
 }
 
-/** The same for the main thread alone, where Node's event loop is: while it works, nobody is answered. */
+/** Returns the CPU time of the main thread, which runs the event loop, in ms. */
 export function eventLoopMs(pid: number): number {
   return scheduled(`/proc/${pid}`);
 }
 
 export interface Memory {
-  /** Resident now, in bytes. */
+  /** Current resident size, in bytes. */
   readonly now: number;
-  /** The most since the last `forgetPeak`, in bytes. */
+  /** Peak resident size since the last `resetPeak`, in bytes. */
   readonly peak: number;
 }
 
@@ -38,12 +37,13 @@ export function memoryOf(pid: number): Memory {
   }
 }
 
-/** The kernel counts the peak anew from here. */
+/** Resets the kernel's peak resident size for the process. */
 export function forgetPeak(pid: number): void {
   try {
     writeFileSync(`/proc/${pid}/clear_refs`, '5');
   } catch {
-    // The process is gone, or the kernel does not offer it: then the peak is that of its whole life.
+    // The process has exited, or the kernel lacks the feature. The peak then covers the process's whole
+    // lifetime.
   }
 }
 
@@ -55,7 +55,7 @@ function scheduled(folder: string): number {
   }
 }
 
-/** Files and sockets that the process has open. */
+/** Returns the number of open file descriptors. */
 export function openFiles(pid: number): number {
   try {
     return readdirSync(`/proc/${pid}/fd`).length;

@@ -1,5 +1,5 @@
-// Requests made from their schema: every array that one has, and a message in which one of them has as many elements as wanted, one element in those
-// around it, and plausible values everywhere.
+// Builds requests from their schema. One chosen array gets any number of elements, and every other array gets
+// one.
 import { interpretDefault, type StructValue, type Value } from '../../packages/protocol/gen/interpreter.ts';
 import {
   contains,
@@ -9,10 +9,10 @@ import {
   type StructSchema,
 } from '../../packages/protocol/gen/schema.ts';
 
-/** Field names from the root on, joined by dots: `topics.partitions`. */
+/** Dot-separated field names from the root, such as `topics.partitions`. */
 export type FieldPath = string;
 
-/** A value for a field of an element; undefined: the default of the schema. */
+/** Returns the value for a field of an element, or undefined for the schema's default. */
 export type ValueOf = (path: FieldPath, field: FieldSchema, index: number) => Value;
 
 export function arraysIn(message: MessageSchema, version: number): FieldPath[] {
@@ -21,7 +21,7 @@ export function arraysIn(message: MessageSchema, version: number): FieldPath[] {
     .map(({ path }) => path);
 }
 
-/** Every field that the version carries, at any depth. */
+/** Returns every field of the version, at any depth. */
 export function fieldsIn(
   message: MessageSchema,
   version: number,
@@ -40,7 +40,10 @@ export function fieldsIn(
   return below(message.root, '');
 }
 
-/** A message with `count` elements in the array at `target`. Other arrays have one element, or what `valueOf` gives. */
+/**
+ * Builds a message with `count` elements in the array at `target`. Other arrays have one element, unless
+ * `getValue` provides them.
+ */
 export function shapedMessage(
   message: MessageSchema,
   version: number,
@@ -66,7 +69,8 @@ export function shapedMessage(
     const { element } = type;
     const length = path === target ? count : 1;
     return Array.from({ length }, (_, at) => {
-      // An only element has the number of what is around it: n topics with a partition each are about n different ones.
+      // A single element inherits its parent's index, so that n topics with one partition each refer to n
+      // different partitions.
       const number = length === 1 ? index : at;
       if (typeof element !== 'string') return shapeStruct(element, `${path}.`, number);
       const fitting = element === 'int16' ? number % 2 ** 15 : number;

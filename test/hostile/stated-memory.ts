@@ -1,9 +1,9 @@
-// What the broker may take of the machine's memory by its own word, in bytes: docs/operations.md#limits.
+// The broker's documented memory limit. See docs/reference/limits.md.
 import { memorySum } from '../../packages/broker/src/fairness/memory-plan.ts';
 
 const MB = 2 ** 20;
 
-/** With the defaults, on a machine whose heap is the scarcest. */
+/** Returns the limit in bytes for the default configs, assuming that the heap is the scarcest resource. */
 export function statedMemory(heapMb: number): number {
   return memorySum({
     memoryMaxBytes: (heapMb * MB) / 2,

@@ -1,5 +1,5 @@
-// What there is in the broker under attack, so that requests about it get further than the first check: topics, a group with a member, a transactional
-// id. Made with plain requests of our own.
+// Creates the broker's fixture: topics, a group with one member, and a transactional ID. Requests that refer
+// to them get past the first validation checks.
 import { errorName } from '@moldau/protocol';
 import {
   createTopicsRequest,
@@ -31,16 +31,16 @@ import {
 import { WireClient } from '../crash/wire-client.ts';
 import { askUntil } from '../interop/deadline.ts';
 
-/** The topic with many partitions, and how many. */
+/** A topic with many partitions. */
 export const WIDE = 'wide';
 export const WIDE_PARTITIONS = 500;
-/** Topics with one partition each. */
+/** Number of topics with one partition. */
 export const KNOWN_TOPICS = 200;
 export const HELD_GROUP = 'held';
 export const HELD_TRANSACTION = 'held';
 
 export interface World {
-  /** The first is WIDE. */
+  /** The first is WIDE_TOPIC. */
   readonly topics: readonly { readonly name: string; readonly id: Uint8Array }[];
   readonly memberId: string;
   readonly generationId: number;
@@ -76,7 +76,10 @@ async function topics(client: WireClient): Promise<World['topics']> {
   });
 }
 
-/** Makes the internal topics too, where they are not there yet. Key types: 0 a group, 1 a transactional id. */
+/**
+ * Waits for the coordinator, which also creates the internal topic. Key type 0 is a group and 1 is a
+ * transactional ID.
+ */
 async function coordinator(client: WireClient, keyType: 0 | 1, key: string): Promise<void> {
   const request = newFindCoordinatorRequest({ keyType, coordinatorKeys: [key] });
   await askUntil(
@@ -94,7 +97,8 @@ async function member(client: WireClient): Promise<{ memberId: string; generatio
     async () => {
       const request = newJoinGroupRequest({
         groupId: HELD_GROUP,
-        // Longer than any run, within group.max.session.timeout.ms: it does not send heartbeats.
+        // The member sends no heartbeats, so use a timeout that outlasts any run (within
+        // group.max.session.timeout.ms).
         sessionTimeoutMs: 1_800_000,
         rebalanceTimeoutMs: 1000,
         memberId,

@@ -1,4 +1,5 @@
-// Where the suite keeps what it installs: <root>/.cache/interop, ignored by git, safe to delete at any time.
+// Installs test dependencies (jars, Python environments) into <root>/.cache/interop. The cache is ignored by
+// git and safe to delete.
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -17,9 +18,11 @@ export const nameForPom = (name: string, pom: string): string =>
   `${name}-${createHash('sha256').update(readFileSync(pom)).digest('hex').slice(0, 8)}`;
 
 /**
- * Runs `install`, which fills `folder`, unless that has been done for exactly these inputs before (a pom, a lock file,
- * sources): a stamp in the cache folder, by `name`, keeps their hash. An install that fails leaves no stamp, so that the
- * next run tries again. Of several processes that want the same at the same time one installs, and the others wait for it.
+ * Runs `install` to populate `directory`, unless it has already run for the same `inputs` (a pom, a lock
+ * file, sources).
+ *
+ * The inputs' hash is stored in a stamp file named after `name`. A failed install writes no stamp, so the
+ * next run retries. If several processes call this concurrently, one installs and the others wait.
  */
 export async function installOnce(
   name: string,
@@ -46,7 +49,7 @@ export async function installOnce(
   }
 }
 
-/** Whether this caller has got the lock. One whose process is gone is taken away. */
+/** Tries to acquire the lock file. Removes the file if its holder has exited. */
 function locked(lock: string): boolean {
   try {
     writeFileSync(lock, String(process.pid), { flag: 'wx' });
@@ -56,10 +59,10 @@ function locked(lock: string): boolean {
   }
   try {
     const holder = Number(readFileSync(lock, 'utf8'));
-    // 0: it is being written just now.
+    // 0 means that the file is still being written.
     if (holder !== 0) process.kill(holder, 0);
   } catch (error) {
-    // Gone between two looks: free for the next try.
+    // The holder has exited, or the file was just removed. The next attempt can acquire the lock.
     if ((error as NodeJS.ErrnoException).code === 'ESRCH') rmSync(lock, { force: true });
   }
   return false;

@@ -1,5 +1,5 @@
-// What a scenario can ask of a foreign client. One file in clients/ implements it for each; everything else here is
-// written once, against these interfaces.
+// The interfaces between the scenarios and the third-party clients. The files in clients/ implement
+// InteropClient.
 import type { Security } from './agent/security.ts';
 import type { Row } from './dataset.ts';
 import type { Changing } from './deadline.ts';
@@ -9,11 +9,11 @@ import type { Scenario } from './scenario.ts';
 export type Codec = 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd';
 export const CODECS: readonly Codec[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd'];
 
-/** A record as the client handed it to its user. */
+/** A record as the client delivered it to the application. */
 export interface ReceivedRecord {
   readonly partition: number;
   readonly offset: number;
-  /** Milliseconds since 1970. */
+  /** Milliseconds since the Unix epoch. */
   readonly timestamp: number;
   readonly key: string;
   readonly value: string;
@@ -29,27 +29,39 @@ export interface RowRange {
 export interface JoinOptions {
   readonly topic: string;
   readonly group: string;
-  /** Whether the offsets of everything delivered are committed, at the latest when `leave` resolves. Never committed otherwise. */
+  /**
+   * If true, the offsets of all delivered records are committed before `leave` resolves. If false, nothing is
+   * committed.
+   */
   readonly commits: boolean;
-  /** Where to start instead of at the committed offset or the earliest: both say the same, a client takes the one it can. */
+  /**
+   * Overrides the start position. Both fields describe the same position, and each client uses the one that
+   * it supports.
+   */
   readonly startAt?: { readonly timestamp: number; readonly offsets: ReadonlyMap<number, number> };
 }
 
-/** One member of a consumer group, a process of its own. Starts at the earliest offset where the group has none. */
+/**
+ * A consumer group member in a separate process. Starts at the earliest offset if the group has no committed
+ * offset.
+ */
 export interface Member {
-  /** Everything delivered so far. */
+  /** All records delivered so far. */
   readonly received: Received;
-  /** The partitions it has been given and not lost, as the client reports them. */
+  /** The current assignment, as the client reports it. */
   readonly assigned: ReadonlySet<number>;
-  /** Changes whenever `received` or `assigned` do. */
+  /** Notified whenever `received` or `assigned` changes. */
   readonly changing: Changing;
-  /** Leaves the group in an orderly way. */
+  /** Leaves the group gracefully. */
   leave(): Promise<void>;
-  /** Dies by SIGKILL, without a word to the broker. Resolves when it is dead. */
+  /** Kills the member with SIGKILL, so that it does not leave the group. Resolves when it has exited. */
   kill(): Promise<void>;
 }
 
-/** Parts of scenarios that a client may lack, as keys of `notOffered`: the scenario then goes another way. */
+/**
+ * Optional client features, used as keys of `unsupported`. A scenario skips or replaces the steps that need
+ * them.
+ */
 export const FEATURES = {
   committed: 'asking for committed offsets',
   findsPartitions: 'a running consumer finding new partitions',
@@ -57,38 +69,47 @@ export const FEATURES = {
 
 export interface InteropClient {
   readonly name: string;
-  /** Of the client library, as it says itself. */
+  /** The version that the client library reports. */
   readonly version: string;
-  /** The codecs it can produce with; for the others, why not. */
+  /** For each codec, true if the client can produce with it, or else the reason. */
   readonly codecs: Readonly<Record<Codec, true | string>>;
-  /** Scenarios that the client cannot take part in, by name, and parts of scenarios (`FEATURES`), each with the reason. */
+  /** The scenarios and `FEATURES` that the client does not support, each with the reason. */
   readonly notOffered: Readonly<Record<string, string>>;
-  /** Scenarios that only this client has. */
+  /** Scenarios specific to this client. */
   readonly ownScenarios: readonly Scenario[];
-  /** The headers that its producer gives to a row's record (some can only give the same ones to all). */
+  /**
+   * Returns the headers that the producer sets for a row. Some clients can only set the same headers on all
+   * records.
+   */
   headersOf(row: Row): Readonly<Record<string, string>>;
 
   createTopic(topic: string, partitions: number): Promise<void>;
   partitionCount(topic: string): Promise<number>;
   addPartitions(topic: string, total: number): Promise<void>;
-  /** Resolves once every record is acknowledged by all replicas. A new producer each time, with the client's own partitioner. */
+  /**
+   * Produces with a new producer and the client's default partitioner. Resolves once all records are
+   * acknowledged with acks=all.
+   */
   produce(topic: string, codec: Codec, rows: RowRange): Promise<void>;
-  /** The earliest offset of each partition whose record has this timestamp or a later one; the log's end or -1 where there is none. */
+  /**
+   * Returns each partition's first offset at or after the timestamp, or the log end offset or -1 if there is
+   * none.
+   */
   offsetsForTime(topic: string, timestamp: number): Promise<ReadonlyMap<number, number>>;
-  /** The group's committed offsets by partition. */
+  /** Returns the group's committed offsets by partition. */
   committed(group: string, topic: string): Promise<ReadonlyMap<number, number>>;
   join(options: JoinOptions): Promise<Member>;
-  /** Ends what the client still runs. */
+  /** Stops the client's remaining processes. */
   close(): Promise<void>;
 }
 
-/** Where a client is got from. `prepare` installs what is missing into the cache folder, or throws a MissingTool. */
+/** Creates a client. `prepare` installs its dependencies into the cache directory, or throws MissingTool. */
 export interface ClientSource {
   readonly name: string;
   prepare(bootstrap: string): Promise<InteropClient>;
 }
 
-/** One that also gets in at listeners that are locked. */
+/** A client factory that also supports TLS and SASL. */
 export interface SecuredSource extends ClientSource {
   prepare(bootstrap: string, security?: Security): Promise<InteropClient>;
 }

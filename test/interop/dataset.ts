@@ -1,8 +1,9 @@
-// The records of the suite: 10,000 real flights (npm vega-datasets, flights-10k.json), keyed by the airport they left from.
-// 59 keys of very different weight, values of 80 to 100 bytes: the shape of real topics.
+// The suite's records: 10,000 real flights (flights-10k.json from npm vega-datasets), keyed by origin
+// airport. As in real topics, the 59 keys are heavily skewed. Values have 80 to 100 bytes.
 //
-// Values are not unique; what identifies a record is its place among those of its key. Timestamps are ours (the data
-// set's are of 2001 and would fall to retention at once): a second apart, the last one now.
+// Values are not unique, so a record is identified by its position among the records of its key. The original
+// timestamps are from 2001 and would expire immediately. They are replaced with timestamps one second apart
+// that end at the current time.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { clientsNode } from './clients-node/folder.ts';

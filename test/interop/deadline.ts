@@ -1,24 +1,24 @@
-// Waiting on conditions, never on time: whoever changes something says so, and whoever waits looks again. A deadline
-// turns "never" into an error that says what was awaited and how far it had come.
+// Waits for conditions instead of fixed delays. State owners notify on every change, and waiters then
+// re-check their condition. A timeout error reports what was awaited and the progress so far.
 
-/** How long a scenario waits for one thing before it calls it lost. Generous: it is reached only on failure. */
+/** Default timeout for one wait. It is generous because it is reached only on failure. */
 export const PATIENCE_MS = 120_000;
 
 export class DeadlineError extends Error {
   override readonly name = 'DeadlineError';
 }
 
-/** Something that changes and that `until` can watch. */
+/** Notifies `until` of changes to some state. */
 export class Changing {
   readonly #watchers = new Set<() => void>();
   #failure: Error | undefined;
 
-  /** To be called after every change. */
+  /** Call after every change. */
   changed(): void {
     for (const look of this.#watchers) look();
   }
 
-  /** No further change will come: a condition that does not hold by now never will. */
+  /** Signals that no more changes will occur. Waiters whose condition is still false are rejected. */
   fail(failure: Error): void {
     this.#failure ??= failure;
     this.changed();
@@ -38,8 +38,8 @@ export class Changing {
 }
 
 /**
- * Resolves once `condition` holds, looking again whenever one of `things` changes. Rejects when one of them fails, or after
- * `deadlineMs`, with a message that has `what` and what `progress` says at that moment.
+ * Resolves once `condition` is true, re-checking it whenever one of the `notifiers` changes. Rejects if a
+ * notifier fails or `deadlineMs` elapses. The error includes `description` and the result of `progress`.
  */
 export function until(
   things: readonly Changing[],
@@ -71,9 +71,9 @@ export function until(
 }
 
 /**
- * Asks again and again until `condition` accepts the answer: for state that only a question shows, such as a topic's partition
- * count, which Kafka's brokers learn a moment after the topic was made (until then the question may fail). Every question is a
- * round trip, which paces it.
+ * Repeats `query` until `condition` accepts its result. Errors are retried. Use it for state that can only be
+ * polled, such as a new topic's partition count. There is no delay between attempts, because each takes a
+ * round trip.
  */
 export async function askUntil<T>(
   what: string,

@@ -1,5 +1,5 @@
-// `npm run test:interop`: clients that nobody here wrote, doing with Moldau what they do with Apache Kafka. Every scenario must
-// pass against Apache Kafka itself (`--bootstrap`), or it is the scenario that is wrong. See README.md.
+// `npm run test:interop`: runs third-party clients against Moldau. Every scenario must also pass against
+// Apache Kafka (`--bootstrap`); otherwise the scenario is wrong. See README.md.
 import { runAdoptSuite } from './adopt/run-adopt.ts';
 import type { ClientSource } from './client.ts';
 import { allClients } from './clients/all-clients.ts';
@@ -85,7 +85,7 @@ async function runClients(options: InteropOptions, results: Result[]): Promise<v
   if (moldau !== undefined) await checkEnd(moldau, results);
 }
 
-/** The broker must have lived through it all, and stop in an orderly way. */
+/** Checks that the broker survived the run and shuts down cleanly. */
 async function checkEnd(moldau: MoldauProcess, results: Result[]): Promise<void> {
   const before = moldau.exited();
   const how = before ?? (await moldau.stop());
@@ -100,7 +100,7 @@ async function checkEnd(moldau: MoldauProcess, results: Result[]): Promise<void>
   });
 }
 
-/** The comparisons with Java's own codecs and files, a line of the table each. */
+/** Compares with Kafka's Java codecs and file formats. Each comparison is one row of the table. */
 async function runCodecSuites(results: Result[]): Promise<void> {
   await runSuite(results, 'messages', async () => {
     const { pairs, layouts, messages, failures } = await runJavaCodec();

@@ -1,17 +1,21 @@
-// Something this machine does not have (a JDK, Go, Python, a Debian package). On a developer's machine that skips a client with
-// one clear line; with CI=true it is a failure, so that a gap never hides behind green.
+// Handles tools that are not installed (a JDK, Go, Python, a Debian package). Locally, the affected test is
+// skipped with a message. With CI=true it fails, so that a missing tool cannot hide behind a passing build.
 import { spawnSync } from 'node:child_process';
 
 export class MissingTool extends Error {
   override readonly name = 'MissingTool';
 }
 
-/** Whether an error is a gap of this machine that may be skipped here. */
+/** Returns whether the error is a missing tool and skipping is allowed. */
 export function isToleratedGap(error: unknown): boolean {
   return error instanceof MissingTool && process.env['CI'] !== 'true';
 }
 
-/** The first of these commands that is on the PATH; throws a MissingTool that says what it is needed for. */
+/**
+ * Returns the first of the commands that is on the PATH.
+ * @param purpose completes "it is needed to ..." in the error
+ * @throws MissingToolError if none is found
+ */
 export function needCommand(commands: readonly string[], purpose: string): string {
   const found = findCommand(commands);
   if (found === undefined)

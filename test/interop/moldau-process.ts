@@ -1,4 +1,4 @@
-// A Moldau of its own for a test run: a real process on a free port with a temporary data folder, ready when it says so.
+// Starts a Moldau process for a test run, on a free port and with a temporary data directory.
 import { spawn } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -10,22 +10,22 @@ import { root } from './cache-folder.ts';
 import { Changing, until } from './deadline.ts';
 
 export interface MoldauProcess {
-  /** `host:port[,host:port...]` of its READY line. */
+  /** The `host:port[,host:port...]` list from the READY line. */
   readonly bootstrap: string;
   readonly pid: number;
-  /** How long it took from spawn to READY. */
+  /** Time from spawn to READY. */
   readonly readyMs: number;
-  /** What it wrote to stderr, the last few thousand characters. */
+  /** Returns the last 8,000 characters of stderr. */
   log(): string;
-  /** Undefined while it runs, then how it ended. */
+  /** Returns a description of the exit, or undefined while the process is running. */
   exited(): string | undefined;
-  /** SIGTERM, then SIGKILL after 10 s; removes the data. Resolves to how it ended. */
+  /** Sends SIGTERM, then SIGKILL after 10 s, and removes the data. Resolves to a description of the exit. */
   stop(): Promise<string>;
 }
 
 /**
- * Starts Moldau with further `serve` flags, e.g. `['--brokers', '3']` or `['--set', 'num.partitions=4']`.
- * @param cluster three processes over PostgreSQL and an S3 store instead; each gets the flags
+ * Starts Moldau with additional `serve` flags, such as `['--brokers', '3']`.
+ * @param cluster start three processes on PostgreSQL and an S3 store, each with the flags
  */
 export async function startMoldau(flags: readonly string[] = [], cluster = false): Promise<MoldauProcess> {
   if (cluster) return await startClusterAsMoldau(flags);
@@ -89,7 +89,7 @@ export async function startMoldau(flags: readonly string[] = [], cluster = false
   return { bootstrap, pid: child.pid ?? 0, readyMs, log: () => log, exited: () => exited, stop };
 }
 
-/** A port that nobody listens on just now, and that no outgoing connection is given. */
+/** Allocates one port outside the ephemeral range. */
 export function freePort(): Promise<number> {
   return freePorts(1);
 }

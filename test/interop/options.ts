@@ -1,28 +1,30 @@
-// The command line of the suite.
+// Parses the suite's command line.
 import { parseArgs } from 'node:util';
 
 export interface InteropOptions {
-  /** A broker that runs already (Apache Kafka, as the oracle); undefined: start Moldau. */
+  /**
+   * Address of a running broker, such as Apache Kafka as an oracle. If undefined, the suite starts Moldau.
+   */
   readonly bootstrap: string | undefined;
-  /** Start three processes over PostgreSQL and an S3 store instead. */
+  /** Start Moldau as three processes on PostgreSQL and an S3 store. */
   readonly cluster: boolean;
-  /** Names of clients to run; undefined: all. */
+  /** Names of the clients to run. Default: all. */
   readonly clients: readonly string[] | undefined;
-  /** Names of scenarios (parts of names) to run; undefined: all. */
+  /** Substrings of the scenario names to run. Default: all. */
   readonly scenarios: readonly string[] | undefined;
-  /** How many clients at a time: most of the time of a scenario is waiting. */
+  /** Number of clients to run concurrently. Scenarios spend most of their time waiting. */
   readonly parallel: number;
-  /** Run librdkafka's own tests instead. */
+  /** Run librdkafka's test suite instead of the scenarios. */
   readonly librdkafka: boolean;
-  /** Log in by every mechanism and version of TLS instead. */
+  /** Test every SASL mechanism and TLS version instead of the scenarios. */
   readonly secured: boolean;
-  /** With `librdkafka`: only these tests, by number. */
+  /** With `librdkafka`: the numbers of the tests to run. */
   readonly tests: string | undefined;
-  /** With `librdkafka`: what its consumers speak. */
+  /** With `librdkafka`: the consumers' group protocol. */
   readonly groupProtocol: GroupProtocol;
 }
 
-/** Kafka's `group.protocol`: members of the classic protocol, or of KIP-848. */
+/** Kafka's `group.protocol`. `consumer` is KIP-848. */
 export type GroupProtocol = 'classic' | 'consumer';
 
 export const USAGE = `usage: npm run test:interop -- [--bootstrap host:port | --on cluster] [--client NAME]... [--scenario NAME]... [--parallel N]

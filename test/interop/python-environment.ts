@@ -1,10 +1,13 @@
-// Python packages for a suite, in a virtual environment of their own.
+// Installs a suite's Python packages into a virtual environment.
 import { join } from 'node:path';
 import { cacheFolder, installOnce } from './cache-folder.ts';
 import { MissingTool, needCommand } from './missing-tool.ts';
 import { runCommand } from './run-command.ts';
 
-/** Installs them if need be and gives the Python that has them; throws a MissingTool without Python. `name`: of the environment. */
+/**
+ * Creates the virtual environment `name` if necessary, and returns the path of its interpreter.
+ * @throws MissingToolError if Python is not installed
+ */
 export async function pythonWith(name: string, requirements: string): Promise<string> {
   const python = needCommand(['python3', 'python'], `run ${name}`);
   const environment = join(cacheFolder, name);
@@ -18,7 +21,7 @@ export async function pythonWith(name: string, requirements: string): Promise<st
         cause,
       });
     }
-    // Only ready-made wheels: building them is not what is tested.
+    // Use only prebuilt wheels, so that no compiler is needed.
     const install = ['-m', 'pip', 'install', '--quiet', '--only-binary', ':all:', '-r', requirements];
     await runCommand(inside, install, { deadlineMs: 300_000 });
   });

@@ -1,8 +1,8 @@
-// What a member of a group has been given so far.
+// The records that a group member has received.
 import type { ReceivedRecord } from './client.ts';
 
 export class Received {
-  /** In the order of delivery; repeats included. */
+  /** In delivery order, including duplicates. */
   readonly records: ReceivedRecord[] = [];
   readonly #positions = new Set<string>();
 
@@ -11,7 +11,7 @@ export class Received {
     this.#positions.add(`${record.partition}:${record.offset}`);
   }
 
-  /** How many different ones, by partition and offset. */
+  /** Number of distinct records, by partition and offset. */
   get distinct(): number {
     return this.#positions.size;
   }

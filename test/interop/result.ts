@@ -1,4 +1,4 @@
-// The outcome of one scenario with one client, and the table of all.
+// The result of one scenario with one client, and the table of all results.
 
 export type Outcome = 'pass' | 'fail' | 'skip';
 
@@ -6,12 +6,12 @@ export interface Result {
   readonly client: string;
   readonly scenario: string;
   readonly outcome: Outcome;
-  /** Why it failed, or why it was skipped. */
+  /** The reason for a failure or skip. */
   readonly reason: string;
   readonly seconds: number;
 }
 
-/** Clients down, scenarios across would be too wide for a terminal: scenarios down, clients across, reasons as numbered notes below. */
+/** Formats one row per scenario and one column per client. Reasons are numbered notes below the table. */
 export function resultTable(results: readonly Result[]): string {
   const clients = [...new Set(results.map((result) => result.client))];
   const scenarios = [...new Set(results.map((result) => result.scenario))];
@@ -42,7 +42,7 @@ export function resultTable(results: readonly Result[]): string {
   return [...lines, '', ...notes.map((text, index) => `[${index + 1}] ${text}`)].join('\n');
 }
 
-/** The closing line, and whether all is well. */
+/** Returns the final summary line and whether the run passed. */
 export function summary(results: readonly Result[]): { readonly line: string; readonly ok: boolean } {
   const count = (outcome: Outcome): number => results.filter((result) => result.outcome === outcome).length;
   const failed = count('fail');

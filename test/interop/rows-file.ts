@@ -1,4 +1,4 @@
-// The rows as a file, for agents in whatever language: one JSON object a line, as in `Row`.
+// Stores the rows in a file for agents in any language, as one JSON `Row` per line.
 import { createReadStream, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -12,7 +12,7 @@ export function writeRowsFile(rows: readonly Row[]): void {
   writeFileSync(rowsFile, rows.map((row) => `${JSON.stringify(row)}\n`).join(''));
 }
 
-/** Rows `from` (inclusive) to `to` (exclusive). */
+/** Reads rows `from` (inclusive) to `to` (exclusive). */
 export async function readRows(file: string, from: number, to: number): Promise<Row[]> {
   const rows: Row[] = [];
   let index = 0;

@@ -1,4 +1,4 @@
-// Runs the scenarios of one client, one after the other, and says how each went.
+// Runs one client's scenarios sequentially and reports each result.
 import type { ClientSource, InteropClient, Member } from './client.ts';
 import type { Row } from './dataset.ts';
 import { isToleratedGap } from './missing-tool.ts';
@@ -10,12 +10,12 @@ export interface ClientRun {
   readonly source: ClientSource;
   readonly bootstrap: string;
   readonly rows: readonly Row[];
-  /** Which scenarios are wanted. */
+  /** Selects the scenarios to run. */
   readonly wanted: (scenario: Scenario) => boolean;
   readonly report: (result: Result) => void;
 }
 
-/** Unique to this run, so that the suite can be run again and again against the same broker. */
+/** Unique to this run, so that the suite can be repeated against the same broker. */
 const run = `${process.pid}-${Date.now().toString(36)}`;
 
 export async function runClient(options: ClientRun): Promise<void> {

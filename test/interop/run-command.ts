@@ -1,16 +1,16 @@
-// Runs a program to its end, with a deadline, and gives its output; a failure shows what the program said.
+// Runs a command to completion with a timeout.
 import { spawn } from 'node:child_process';
 import { PATIENCE_MS } from './deadline.ts';
 
 export interface CommandOptions {
-  /** Text for its standard input. */
+  /** Text to write to stdin. */
   readonly input?: string | undefined;
   readonly cwd?: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly deadlineMs?: number;
 }
 
-/** Resolves to the program's standard output. Rejects with both outputs when it fails or takes longer than the deadline. */
+/** Resolves to the command's stdout. Rejects with stderr and stdout if the command fails or times out. */
 export function runCommand(
   command: string,
   args: readonly string[],
@@ -32,7 +32,7 @@ export function runCommand(
     }, deadlineMs);
     child.stdout.on('data', (bytes: Buffer) => out.push(bytes));
     child.stderr.on('data', (bytes: Buffer) => err.push(bytes));
-    // A program that ends without reading its input is judged by its exit status, not by the broken pipe.
+    // Ignore a broken pipe. If the command exits without reading its input, its exit status decides.
     child.stdin.on('error', () => {});
     child.stdin.end(options.input ?? '');
     child.on('error', (cause) => {

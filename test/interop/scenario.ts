@@ -1,14 +1,14 @@
-// A scenario: one thing every client should be able to do, told once. It passes by returning and fails by throwing.
+// A scenario is a use case that every client should support. It passes by returning and fails by throwing.
 import type { InteropClient, JoinOptions, Member } from './client.ts';
 import type { Row } from './dataset.ts';
 
 export interface ScenarioContext {
   readonly client: InteropClient;
-  /** The data set; all 10,000 rows. */
+  /** All 10,000 rows of the data set. */
   readonly rows: readonly Row[];
-  /** A name that nothing else in this run (or in an earlier one against the same broker) has. */
+  /** Returns a name that is unique across runs against the same broker. */
   readonly name: (what: string) => string;
-  /** `client.join`, with the member's death assured when the scenario ends, however it ends. */
+  /** Calls `client.join`, and kills the member when the scenario ends. */
   readonly join: (options: JoinOptions) => Promise<Member>;
 }
 
@@ -17,7 +17,7 @@ export interface Scenario {
   run(context: ScenarioContext): Promise<void>;
 }
 
-/** Thrown by a scenario that finds the client cannot do it; shown as "not offered", with the reason. */
+/** Thrown by a scenario that the client does not support. The scenario is reported as skipped. */
 export class NotOffered extends Error {
   override readonly name = 'NotOffered';
 }

@@ -1,3 +1,3 @@
-// How soon a group notices that a member died without a word. Kafka's default floor (group.min.session.timeout.ms), so that
-// the suite needs no special broker.
+// The members' session timeout. It equals Kafka's default group.min.session.timeout.ms, so the suite needs no
+// special broker config.
 export const SESSION_TIMEOUT_MS = 6000;

@@ -1,18 +1,19 @@
-// A member of a group that is a command-line tool: it prints records and rebalances as lines until it is told to stop.
+// A group member backed by a command-line tool that prints records and rebalances as lines until it is
+// stopped.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import type { Member, ReceivedRecord } from './client.ts';
 import { Changing } from './deadline.ts';
 import { Received } from './received.ts';
 
-/** What a line of the tool says: a record, partitions given or taken away, or nothing of interest (undefined). */
+/** A parsed output line: a record, assigned or revoked partitions, or undefined for any other line. */
 export type Said =
   | { readonly record: ReceivedRecord }
   | { readonly assigned: readonly number[] }
   | { readonly revoked: readonly number[] }
   | undefined;
 
-/** How long a tool may take to leave its group after SIGTERM. */
+/** Time allowed for the tool to leave its group after SIGTERM. */
 const LEAVE_MS = 15_000;
 
 export class StreamingMember implements Member {
@@ -24,7 +25,7 @@ export class StreamingMember implements Member {
   #ending = false;
   #stderr = '';
 
-  /** Starts the tool; `understand` is given each line that it prints, on either output. */
+  /** Starts the tool. `parseLine` receives each line of stdout and stderr. */
   constructor(command: string, args: readonly string[], understand: (line: string) => Said) {
     const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] });
     this.#child = child;

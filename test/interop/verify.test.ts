@@ -11,7 +11,7 @@ const rows: Row[] = ['a1', 'b1', 'a2', 'b2', 'a3'].map((value, index) => ({
   headers: { row: String(index) },
   timestamp: index,
 }));
-/** As a consumer gets them: key a in partition 0, key b in partition 1. */
+/** The rows as a consumer receives them: key a in partition 0, key b in partition 1. */
 const records: ReceivedRecord[] = rows.map((row, index) => ({
   ...row,
   partition: row.key === 'a' ? 0 : 1,

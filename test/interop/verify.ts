@@ -1,10 +1,14 @@
-// Whether what a consumer got is what was produced: every record once (repeats of the same offset allowed where delivery is at
-// least once), with its content, each key in one partition and in the order of producing.
+// Verifies that consumed records match the produced rows. Every record must appear once with its content, and
+// each key must stay in one partition and in produce order. At-least-once scenarios remove redeliveries
+// first.
 import assert from 'node:assert/strict';
 import type { InteropClient, ReceivedRecord } from './client.ts';
 import type { Row } from './dataset.ts';
 
-/** The records without repeats, by partition and offset; a repeat that differs from the first is an error. */
+/**
+ * Removes redeliveries of the same partition and offset. Throws if a redelivered record differs from the
+ * first.
+ */
 export function distinct(records: readonly ReceivedRecord[]): ReceivedRecord[] {
   const seen = new Map<string, ReceivedRecord>();
   for (const record of records) {
@@ -17,9 +21,9 @@ export function distinct(records: readonly ReceivedRecord[]): ReceivedRecord[] {
 }
 
 /**
- * Checks `records` against the rows that were produced, in their order. Throws an AssertionError that says what is missing,
- * too many, different or out of order. With `keysMayMove`, a key's records may be in several partitions (the number of
- * partitions has changed in between) and are then compared without their order.
+ * Checks `records` against the produced rows. Throws an AssertionError if any are missing, extra, altered or
+ * out of order. With `keysMayMove`, a key may span partitions (because the partition count changed), and its
+ * order is then not checked.
  */
 export function verifyRecords(
   client: InteropClient,
@@ -45,7 +49,7 @@ export function verifyRecords(
   }
 }
 
-/** Checks that within each partition the records were delivered in the order of their offsets, none twice. */
+/** Checks that each partition's records were delivered in offset order, without duplicates. */
 export function verifyDeliveryOrder(records: readonly ReceivedRecord[]): void {
   const last = new Map<number, number>();
   for (const { partition, offset } of records) {

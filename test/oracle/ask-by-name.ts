@@ -1,4 +1,4 @@
-// Requests by the name of their API, as the stories and steps here have them: only the fields that matter are given.
+// Sends requests by API name. Fields that are not given get their defaults.
 import type { Codec } from '@moldau/protocol';
 import type { Asker } from '@moldau/broker/testing/ask.ts';
 import { wholeMessage } from '@moldau/broker/testing/whole-message.ts';
@@ -10,7 +10,7 @@ const codecs = new Map((await generatedCodecs()).map(({ message, codec }) => [me
 export const requestCodec = (api: string): Codec<StructValue> =>
   codecs.get(`${api}Request`) as Codec<StructValue>;
 
-/** @param version undefined: the highest */
+/** @param version defaults to the highest version */
 export function askByName(
   client: Asker,
   api: string,

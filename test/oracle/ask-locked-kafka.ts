@@ -1,4 +1,4 @@
-// Starts a real Kafka with the two doors of doors.ts, for as long as it is asked.
+// Runs a real Kafka with a plaintext listener and a SASL listener for the duration of a callback.
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,10 +9,10 @@ import { installKafka } from '../interop/java/tools.ts';
 import { freePort } from '../interop/moldau-process.ts';
 import { lockedSettings, type Doors } from './doors.ts';
 
-/** Kafka tells its brokers of changes a little later. */
+/** Time for a metadata change to reach Kafka's broker. */
 const SETTLE_MS = 1000;
 
-/** @param further settings, over those of doors.ts */
+/** @param extraConfigs configs that override those of `securedConfigs` */
 export async function askLockedKafka<T>(
   ask: (doors: Doors) => Promise<T>,
   further: readonly string[] = [],

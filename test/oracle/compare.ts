@@ -1,4 +1,5 @@
-// Two answers to the same request, field by field. What has to differ between two servers is made equal first, by the named rules.
+// Compares two responses to the same request, field by field. Values that always differ between servers are
+// normalized first.
 import { CODEC_NAMES } from '@moldau/protocol/compression/codec.ts';
 import { batchBaseOffset, batchCodecId, batchTimestampType } from '@moldau/protocol/records/batch-header.ts';
 import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
@@ -6,12 +7,12 @@ import { RecordError } from '@moldau/protocol/records/record-error.ts';
 import { openBatch } from '@moldau/protocol/records/record-reader.ts';
 import { errorName } from '@moldau/protocol';
 
-/** Text for people. */
+/** Fields with human-readable text. */
 const WORDS: readonly string[] = ['errorMessage', 'batchIndexErrorMessage', 'documentation'];
 
-/** Rules by the name of a field. */
+/** Normalization rules by field name. */
 const RULES: Readonly<Record<string, (value: unknown) => unknown>> = {
-  // Which broker of which cluster: differs between any two.
+  // Broker and cluster identity.
   ...all(
     [
       'topicId',
@@ -34,7 +35,7 @@ const RULES: Readonly<Record<string, (value: unknown) => unknown>> = {
   clientInstanceId: (value) => ((value as Uint8Array).every((byte) => byte === 0) ? 0 : 'id'),
   subscriptionId: (value) => (value === 0 ? 0 : 'id'),
   sessionId: (value) => (value === 0 ? 0 : 'id'),
-  // Moments and amounts.
+  // Sizes, durations and timestamps.
   ...all(['throttleTimeMs', 'totalBytes', 'usableBytes', 'partitionSize'], () => 'amount'),
   ...all(
     [
@@ -46,13 +47,13 @@ const RULES: Readonly<Record<string, (value: unknown) => unknown>> = {
     ],
     (value) => (value === -1 ? -1 : 'moment'),
   ),
-  // Words are our own, and there may be some where Kafka has none, not the other way round.
+  // The wording is not compared. Moldau may send text where Kafka sends none, but not the reverse.
   ...all(WORDS, (value) => (value === null || value === '' ? 'none' : 'words')),
   ...all(['errorCode', 'topicConfigErrorCode'], (value) => errorName(value as number)),
   records: (value) => (value === null ? null : describeRecords(value as Uint8Array)),
 };
 
-/** Arrays that are sets: their order means nothing. By the field that tells the elements apart. */
+/** Arrays whose order is irrelevant are sorted by the first of these fields that their elements have. */
 const SORTED_BY = [
   'name',
   'topic',
@@ -74,14 +75,14 @@ function all(
 }
 
 export interface Difference {
-  /** The path of the field, without positions in arrays: `topics.partitions.errorCode`. */
+  /** The field's path without array indexes, such as `topics.partitions.errorCode`. */
   readonly path: string;
   readonly where: string;
   readonly kafka: string;
   readonly moldau: string;
 }
 
-/** The fields of an answer by their path, each made equal where two servers have to differ. */
+/** Returns a response's normalized fields by path. */
 export function fieldsOf(answer: unknown): Map<string, string> {
   return new Map(flatten(answer, []));
 }
@@ -121,7 +122,7 @@ function* flatten(value: unknown, path: readonly string[]): Generator<[string, s
 
 function keyOf(item: unknown): string | undefined {
   if (typeof item !== 'object' || item === null) return undefined;
-  // A quota is told apart by all that it is for.
+  // A quota is identified by all components of its entity.
   if ('entity' in item && Array.isArray(item.entity)) return item.entity.map(entityKey).sort().join('/');
   const field = SORTED_BY.find(
     (name) => !['', null, undefined].includes((item as Record<string, string>)[name]),
@@ -139,7 +140,10 @@ function sorted(items: readonly unknown[]): unknown[] {
     : [...items];
 }
 
-/** Batches with their offsets, codecs and records; those that cannot be read as far as they can. */
+/**
+ * Formats batches with their offsets, codecs and records. A corrupt batch is formatted as far as it can be
+ * read.
+ */
 function describeRecords(bytes: Uint8Array): string {
   return [...batchPositions(bytes)]
     .map((at) => {

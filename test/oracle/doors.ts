@@ -1,12 +1,13 @@
-// The two listeners of a server that is asked about log-ins, ours or a real Kafka: one without a log-in, one with.
+// The server (Moldau or Kafka) of the authentication comparisons. It has a plaintext listener and a SASL
+// listener.
 import type { Asker } from '@moldau/broker/testing/ask.ts';
 
 export interface Doors {
-  /** A connection to the listener that asks for a log-in, or to the other one. */
+  /** Opens a connection to the SASL listener or the plaintext listener. */
   readonly open: (locked: boolean) => Promise<Asker>;
-  /** The server's time, in ms since 1970. */
+  /** Returns the server's time in ms since the Unix epoch. */
   readonly now: () => number;
-  /** What was changed is known everywhere afterwards. */
+  /** Waits until earlier changes have propagated. */
   readonly settle: () => Promise<void>;
 }
 
@@ -14,8 +15,10 @@ const MODULES = 'org.apache.kafka.common.security';
 const USERS = ['al', 'bo', 'cy', 'di'].map((user) => `user_${user}="${user}"`).join(' ');
 
 /**
- * Users of PLAIN are `al`, `bo`, `cy` and `di`, whose passwords are their names; `cy` may do everything.
- * @param open addresses of the two listeners
+ * Returns the server's configs. The PLAIN users are `al`, `bo`, `cy` and `di`, and each password equals the
+ * user name. `cy` is a super user.
+ * @param plaintext address of the plaintext listener
+ * @param sasl address of the SASL listener
  */
 export const lockedSettings = (open: string, locked: string): string[] => [
   `listeners=IN://${locked},PLAINTEXT://${open}`,

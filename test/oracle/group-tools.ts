@@ -1,5 +1,7 @@
-// `node tools/run.mjs test/oracle/group-tools.ts --moldau HOST:PORT --kafka HOST:PORT`: Kafka's own kafka-consumer-groups, kafka-share-groups and kafka-streams-groups, with
-// every option that they have, on the same groups of both brokers; what they print is compared. Both brokers have to be new.
+// `node tools/run.mjs test/oracle/group-tools.ts --moldau HOST:PORT --kafka HOST:PORT`
+//
+// Runs kafka-consumer-groups, kafka-share-groups and kafka-streams-groups with all their options against both
+// brokers, and compares the output. Both brokers must be empty.
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,14 +21,14 @@ if (moldau === undefined || kafka === undefined)
     'usage: node tools/run.mjs test/oracle/group-tools.ts --moldau HOST:PORT --kafka HOST:PORT',
   );
 
-/** Until a broker has done what it does behind its answers. */
+/** Time for a broker to finish the work that continues after a response. */
 const SETTLE_MS = 1500;
 const TOPIC = 'orders';
 const OFFSETS_FILE = join(cacheFolder, 'group-tools.csv');
 
 type Tool = 'groups' | 'shares' | 'streams';
 
-/** Of each kind, what a member says when it joins. */
+/** The API and the join fields of each group type. */
 const KINDS: Readonly<Record<Tool, { readonly api: string; readonly joining: Record<string, unknown> }>> = {
   groups: {
     api: 'ConsumerGroupHeartbeat',
@@ -53,7 +55,7 @@ const RESETS = [
   ['--to-datetime', '2020-01-01T00:00:00.000'],
   ['--to-datetime', '2100-01-01T00:00:00.000'],
 ];
-/** Share groups know none of these. */
+/** Share groups do not support these. */
 const MORE_RESETS = [
   ['--to-offset', '1'],
   ['--to-offset', '99'],
@@ -64,7 +66,7 @@ const MORE_RESETS = [
   ['--from-file', OFFSETS_FILE],
 ];
 
-/** In this order: groups are gone in the end. */
+/** Returns the commands to run. Order matters, because the last ones delete the groups. */
 function commandsOf(tool: Tool): string[][] {
   const [live, left, none] = [`${tool}-live`, `${tool}-left`, `${tool}-none`];
   const topic = tool === 'streams' ? '--input-topic' : '--topic';
@@ -116,13 +118,17 @@ function commandsOf(tool: Tool): string[][] {
   ];
 }
 
-/** Of each kind a group with a member, and one that its member has left. Returns what ends the members that are left. */
+/**
+ * For each group type, creates one group with a member and one whose member has left. Returns a function that
+ * stops the remaining members.
+ */
 async function makeGroups(address: string): Promise<() => void> {
   await using client = connect({ brokers: [address] });
   await client.admin.topics.create({ topic: TOPIC, partitions: 3 });
   const records = Array.from({ length: 9 }, (_, at) => ({ partition: at % 3, value: 'x' }));
   await client.producer().sendMany(TOPIC, records);
-  // Whoever asks for a coordinator has the topics of groups made. There is no such group, which is an answer.
+  // Looking up a coordinator creates `__consumer_offsets`. GROUP_ID_NOT_FOUND shows that the coordinator is
+  // ready.
   await askUntil(
     'a coordinator',
     () => client.admin.groups.describe(['any']),
@@ -152,7 +158,7 @@ async function makeGroups(address: string): Promise<() => void> {
   };
 }
 
-/** What is the broker's own, and how wide columns are, makes no difference. */
+/** Normalizes broker addresses, column widths and line order. */
 const comparable = (text: string): string =>
   text
     .replaceAll(/127\.0\.0\.1:\d+(\s+\(\d+\))?/g, 'BROKER')

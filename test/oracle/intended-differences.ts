@@ -1,9 +1,10 @@
-// Where Moldau answers otherwise than Kafka on purpose. A difference that is not here fails the comparison; an entry that no longer differs is named.
+// Intended differences between Moldau's responses and Kafka's. The comparison fails on a difference that is
+// not listed, and reports entries that no longer differ.
 
 export interface IntendedDifference {
-  /** The beginning of the step's name; '' for all. */
+  /** Prefix of the step's name. An empty string matches all steps. */
   readonly step: string;
-  /** What the path of the field begins with, or ends with when it begins with a dot. */
+  /** Prefix of the field's path, or its suffix if it starts with a dot. */
   readonly path: string;
   readonly reason: string;
 }

@@ -1,13 +1,13 @@
-// The answers of a real Kafka, kept beside the test that compares ours with them, as text that people can read and compare:
+// Reads and writes recorded Kafka responses. Each file is stored beside its test in a readable text format:
 //
 //   == Heartbeat 4                        the request
-//   -- only GROUP READ; everything        rounds that got the same answer
-//   errorCode = "UNKNOWN_MEMBER_ID"         its fields
+//   -- only GROUP READ; everything        the rounds that got this response
+//   errorCode = "UNKNOWN_MEMBER_ID"       the response's fields
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { differingFields, type Difference } from './compare.ts';
 
-/** Answers by request and round (or who asks), as fields by their paths. */
+/** Response fields, keyed by request, then by round (or principal), then by field path. */
 export type Answers = Map<string, Map<string, ReadonlyMap<string, string>>>;
 
 const BETWEEN_ROUNDS = '; ';
@@ -33,7 +33,10 @@ export function readAnswers(file: URL): Answers {
   return answers;
 }
 
-/** Where ours differ from Kafka's, each with its request and round. @throws where Kafka was not asked */
+/**
+ * Yields each difference from Kafka's responses, with its request and round.
+ * @throws if no response from Kafka is recorded for a request
+ */
 export function* differences(
   kafkas: Answers,
   ours: Answers,

@@ -1,5 +1,7 @@
-// `node tools/run.mjs test/oracle/main.ts --moldau HOST:PORT --kafka HOST:PORT`: sends the same requests to a real Kafka and to Moldau and compares
-// the answers field by field. Real Kafka is what decides where documents are silent.
+// `node tools/run.mjs test/oracle/main.ts --moldau HOST:PORT --kafka HOST:PORT`
+//
+// Sends the same requests to a real Kafka and to Moldau, and compares the responses field by field. Kafka's
+// behavior is authoritative where its documentation is silent.
 import { parseArgs } from 'node:util';
 import type { StructValue } from '../../packages/protocol/gen/interpreter.ts';
 import { WireClient } from '../crash/wire-client.ts';
@@ -20,18 +22,18 @@ if (values.moldau === undefined || values.kafka === undefined) {
 }
 const run = String(Date.now() % 10_000_000);
 
-/** A server and what its answers have given so far. */
+/** A server, with the state saved from its earlier responses. */
 class Server {
   readonly #port: number;
   readonly memory: Memory = newMemory(run);
-  /** By who asks. */
+  /** Keyed by the step's `client`. */
   readonly #clients = new Map<string, WireClient>();
 
   constructor(address: string) {
     this.#port = Number(address.slice(address.lastIndexOf(':') + 1));
   }
 
-  /** The answer, or why there is none. */
+  /** Returns the response, or an object with the error message if there is none. */
   async answer(step: Step): Promise<StructValue> {
     const { by = '' } = step;
     try {
@@ -52,7 +54,7 @@ class Server {
   }
 }
 
-/** The longest that any step may take, in ms: a group's first join waits for three seconds in Kafka. */
+/** Timeout per step. A group's first join waits three seconds in Kafka. */
 const ANSWER_LIMIT_MS = 6000;
 
 async function inTime<Result>(work: Promise<Result>): Promise<Result> {
@@ -65,10 +67,10 @@ async function inTime<Result>(work: Promise<Result>): Promise<Result> {
   }
 }
 
-/** Whether an entry of the list is about this field. */
+/** Returns whether the path of an intended difference matches this field. */
 function covers(path: string, { path: field, where }: Difference): boolean {
   if (path.startsWith('.')) return field.endsWith(path);
-  // Settings are told apart by the key in brackets.
+  // Configs are identified by the key in brackets.
   const isOfSetting = where.includes(`[${path}]`) || where.replaceAll('].', '.').endsWith(`[${path}`);
   return field.startsWith(path) || isOfSetting;
 }

@@ -1,45 +1,46 @@
-// One request of the comparison, and what a run against one server remembers from answer to answer.
+// One request of the comparison, and the state that is carried from one response to later requests.
 import type { StructValue } from '../../packages/protocol/gen/interpreter.ts';
 
-/** What earlier answers of the same server gave: ids that differ between servers and that later requests need. */
+/** Server-specific values from earlier responses, such as IDs, that later requests need. */
 export interface Memory {
-  /** In the names of topics and groups, so that every run has its own. */
+  /** A suffix for topic and group names, unique to the run. */
   readonly run: string;
   topicId: Uint8Array;
-  /** Of the topic that a share group reads. */
+  /** ID of the topic that the share group reads. */
   shareTopicId: Uint8Array;
-  /** Of the member of that group. */
+  /** Epoch of the share group's member. */
   memberEpoch: number;
   producerId: number;
   memberId: string;
   generationId: number;
   sessionId: number;
-  /** The id of the only broker. */
+  /** ID of the only broker. */
   brokerId: number;
-  /** Where it keeps its logs. */
+  /** The broker's log dir. */
   logDir: string;
-  /** Producers with a name of their own. */
+  /** Producer IDs and epochs, by a name that the steps choose. */
   readonly producers: Map<string, { readonly producerId: number; readonly producerEpoch: number }>;
-  /** Where a partition begins from which records were deleted. */
+  /** Log start offset of a partition after DeleteRecords. */
   logStart: number;
   clientInstanceId: Uint8Array;
   subscriptionId: number;
 }
 
 export interface Step {
-  /** Says what is asked, and names the step in the list of intended differences. */
+  /** Describes the request. The intended differences refer to steps by this name. */
   readonly name: string;
   /** Kafka's name of the API. */
   readonly api: string;
   /** Default: the highest. */
   readonly version?: number;
   readonly fields: (memory: Memory) => Record<string, unknown>;
+  /** Saves values from the response for later steps. */
   readonly keep?: (answer: StructValue, memory: Memory) => void;
-  /** What of the answer is compared. Default: all of it. */
+  /** Selects the part of the response to compare. Default: all of it. */
   readonly compared?: (answer: StructValue) => unknown;
-  /** Who asks: each has a connection of its own. */
+  /** Name of the client that sends the request. Each client has a separate connection. */
   readonly by?: string;
-  /** Kafka tells its brokers of changes a little later; ms to wait behind this step. */
+  /** Time to wait after this step, so that a metadata change reaches Kafka's broker. */
   readonly settleMs?: number;
 }
 

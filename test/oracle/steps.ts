@@ -1,4 +1,5 @@
-// The requests, in order. Each server gets the same; what a later one needs of an earlier answer (an id) it takes from its own server's.
+// All steps, in order. Both servers get the same requests, except for IDs taken from their own earlier
+// responses.
 import type { Step } from './step.ts';
 import { access } from './steps/access.ts';
 import { batches } from './steps/batches.ts';

@@ -1,4 +1,4 @@
-// The records of files as lines of JSON, whatever the files are: Parquet and Avro are read by Python's libraries.
+// Reads archived files as JSON lines. Parquet and Avro files are read with Python's libraries.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

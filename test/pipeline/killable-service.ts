@@ -1,4 +1,5 @@
-// A real service by its script in ../shared/services (or MOLDAU_SHARED), on ports and in a folder of its own, so that it may be killed.
+// Runs a real service with its script from ../shared/services (or MOLDAU_SHARED). It has private ports and a
+// private directory, so that a test can kill it.
 import { execFile, execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { chmod } from 'node:fs/promises';
@@ -10,10 +11,10 @@ import { freeStorePort, serviceScripts } from '../cluster/services.ts';
 import { freePorts, isFree } from '../crash/free-ports.ts';
 
 const run = promisify(execFile);
-/** Installing included. */
+/** Includes installation time. */
 const LIMIT_MS = 480_000;
 const TRIES = 4;
-/** Where the scripts install unless they are told otherwise: what is there already is used. */
+/** The scripts' default install directory. An existing installation there is reused. */
 const INSTALLED = '/tmp/services';
 
 const PORTS = {
@@ -41,15 +42,16 @@ export class KillableService {
     process.once('exit', () => this.#endNow());
   }
 
-  /** @throws MissingTool where there is no script for it */
+  /** @throws MissingToolError if the service scripts are not available */
   static async start(name: ServiceName): Promise<KillableService> {
     const folder = mkdtempSync(join(tmpdir(), `moldau-${name}-`));
-    // PostgreSQL runs as another user.
+    // PostgreSQL runs as a different user.
     await chmod(folder, 0o755);
     mkdirSync(join(folder, name));
     for (const part of ['lib', 'venv'].filter((each) => existsSync(join(INSTALLED, name, each))))
       symlinkSync(join(INSTALLED, name, part), join(folder, name, part));
-    // It says of which jars `lib` is made. A copy: the script may write it anew.
+    // The pom records which jars are in `lib`. Copy it instead of linking, because the script may overwrite
+    // it.
     const jars = join(INSTALLED, name, 'pom.xml');
     if (existsSync(jars)) cpSync(jars, join(folder, name, 'pom.xml'));
     const service = new KillableService(
@@ -62,7 +64,7 @@ export class KillableService {
   }
 
   async start(): Promise<void> {
-    // On a busy machine it takes longer than the script waits, which goes on waiting when it is called again.
+    // On a busy machine the script can time out before the service is up. Calling it again resumes the wait.
     for (let tries = 1; ; tries++)
       try {
         return await this.#call('start');
@@ -71,17 +73,17 @@ export class KillableService {
       }
   }
 
-  /** At once, as when the machine is gone. */
+  /** Kills the service with SIGKILL, as in a machine failure. */
   async kill(): Promise<void> {
     if (this.#name === 'postgres') return await this.#call('kill-primary');
     const [pid] = readFileSync(join(this.#folder, this.#name, 'pid'), 'utf8').split(' ');
     process.kill(Number(pid), 'SIGKILL');
-    // A large process goes on for a moment, with its ports.
+    // A large process holds its ports for a moment after the signal.
     const ports = PORTS[this.#name].map((_, at) => this.port + at);
     while ((await Promise.all(ports.map(isFree))).includes(false)) await delay(50);
   }
 
-  /** Ends it and forgets its data. */
+  /** Stops the service and deletes its data. */
   async end(): Promise<void> {
     await this.#call('clean');
     rmSync(this.#folder, { recursive: true, force: true });
@@ -91,7 +93,7 @@ export class KillableService {
     await run('bash', [this.#script, command], { env: this.#environment, timeout: LIMIT_MS });
   }
 
-  /** For a run that ends before its time: nothing may go on behind it. */
+  /** Synchronous cleanup on process exit, so that an aborted run leaves no service running. */
   #endNow(): void {
     if (!existsSync(this.#folder)) return;
     execFileSync('bash', [this.#script, 'clean'], { env: this.#environment, stdio: 'ignore' });

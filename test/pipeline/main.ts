@@ -1,4 +1,5 @@
-// `npm run test:pipeline`: clicks into a search engine, HDFS, a bucket and a database, with everything killed in turn. See README.md.
+// `npm run test:pipeline`: streams clicks into a search engine, HDFS, a bucket and a database, and kills each
+// component once. See README.md.
 import { parseArgs } from 'node:util';
 import { startTestedBroker } from '../crash/tested-broker.ts';
 import { isToleratedGap } from '../interop/missing-tool.ts';
@@ -15,7 +16,10 @@ const { values } = parseArgs({
 });
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 const count = { passed: 0, failed: 0, skipped: 0 };
-/** Others take over from a worker that was killed after this time; Kafka's own least is 45 s. */
+/**
+ * A short session timeout, so that a killed worker's partitions are reassigned quickly. Kafka's default
+ * minimum is 45 s.
+ */
 const SESSION_MS = 6000;
 
 async function run(): Promise<void> {

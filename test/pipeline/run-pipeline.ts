@@ -1,8 +1,9 @@
-// Clicks go into a topic; one worker process brings them to all targets. Under way the worker, the broker and each target are killed.
+// Produces clicks to a topic while one worker delivers them to all destinations. The worker, the broker and
+// each destination are killed during the run.
 //
-//     sender ──> topic clicks ──> worker (moldau connect run) ──┬──> index, table: each click once
-//                      │                                        └──> files: each offset once, in order
-//                      └──> another group, afterwards: the same
+//     producer ──> topic clicks ──> worker (moldau connect run) ──┬──> index, table: each click once
+//                        │                                        └──> files: each offset once, in order
+//                        └──> a second group, afterwards: each click once
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -18,21 +19,21 @@ import { TARGETS } from './targets.ts';
 
 const PARTITIONS = 3;
 const BATCH = 2000;
-/** For all that is left to arrive once everything works again. */
+/** Timeout for the remaining clicks to arrive after everything has recovered. */
 const ARRIVAL_MS = 240_000;
 const clicks = topic('clicks', { key: string(), value: json<{ n: number; page: string }>() });
 
 export interface PipelineOptions {
   readonly broker: TestedBroker;
-  /** By the names of `TARGETS`. */
+  /** Keyed by the names in `TARGETS`. */
   readonly services: ReadonlyMap<string, KillableService>;
   readonly clicks: number;
-  /** Archives are Avro and Parquet. */
+  /** Write the archives as Avro and Parquet instead of JSON. */
   readonly foreign: boolean;
   readonly say: (line: string) => void;
 }
 
-/** What is wrong in the end. */
+/** Runs the pipeline and returns the violations. */
 export async function runPipeline(options: PipelineOptions): Promise<readonly string[]> {
   const { broker, services, say } = options;
   const folder = mkdtempSync(join(tmpdir(), 'moldau-pipeline-'));
@@ -41,7 +42,7 @@ export async function runPipeline(options: PipelineOptions): Promise<readonly st
   await using kafka = connect({ brokers: [broker.bootstrap], requestTimeout: 120_000 });
   await kafka.admin.topics.create({ topic: 'clicks', partitions: PARTITIONS });
   let worker = startWorker(file, broker.bootstrap);
-  // However this ends: nothing may go on behind it.
+  // Kill the worker however this process exits.
   process.once('exit', () => worker.kill('SIGKILL'));
   const killWorker = (): Promise<void> => {
     worker.kill('SIGKILL');
@@ -74,7 +75,7 @@ export async function runPipeline(options: PipelineOptions): Promise<readonly st
     let brought = 0;
     for (const [at, [name, kill]] of kills.entries()) {
       const sent = send(kafka, at * part, Math.min(options.clicks, (at + 1) * part));
-      // In the middle of it: some of these have been brought, others have not.
+      // Kill while some of these clicks have been delivered and others have not.
       brought = await moreThan(kafka, [...services.keys()], brought);
       say(`${passed()}: ${name} is killed`);
       await Promise.all([kill(), sent]);
@@ -124,7 +125,7 @@ async function send(kafka: Kafka, from: number, to: number): Promise<void> {
 
 const PLACES = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: 'clicks', partition }));
 
-/** Resolves when the connectors together have committed more than `before`, to how much. */
+/** Waits until the connectors' total committed offset exceeds `before`, and returns the new total. */
 async function moreThan(kafka: Kafka, names: readonly string[], before: number): Promise<number> {
   return await patiently('any more clicks', async () => {
     const committed = await Promise.all(names.map((name) => progressOf(kafka, name)));
@@ -133,7 +134,7 @@ async function moreThan(kafka: Kafka, names: readonly string[], before: number):
   });
 }
 
-/** Resolves when the groups of all connectors have committed everything. */
+/** Resolves when all connectors have committed every record. */
 async function arrival(kafka: Kafka, names: readonly string[]): Promise<void> {
   await patiently('all clicks', async () => {
     const committed = await Promise.all(names.map((name) => progressOf(kafka, name)));
@@ -190,7 +191,7 @@ function wrongNumbers(where: string, found: readonly number[], wanted: number): 
   return [`${where} has ${sorted.length} clicks, not ${wanted}; where ${at} should be is ${sorted[at]}`];
 }
 
-/** The files of a partition, one behind the other, are the records of the topic. */
+/** Checks that each partition's files, concatenated, equal the topic's records. */
 function wrongFiles(
   where: string,
   files: ReadonlyMap<string, readonly string[]>,
@@ -205,7 +206,7 @@ function wrongFiles(
   });
 }
 
-/** The whole topic as a new group gets it, by partitions. */
+/** Reads the whole topic with a new group. Returns the records by partition. */
 async function readAgain(kafka: Kafka): Promise<readonly (readonly string[])[]> {
   await using consumer = kafka.consumer({ group: 'again', topics: ['clicks'], from: 'earliest' });
   const ends = await consumer.endOffsets(PLACES);

@@ -1,21 +1,21 @@
-// Where the clicks go: how the connector of each target is set, and what the target has in the end.
+// The pipeline's destinations: each one's connector config and how to read back what it stored.
 import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
 import { NodeRandom } from '@moldau/runtime/node/node-random.ts';
 import { Client } from 'pg';
 import type { ServiceName } from './killable-service.ts';
 
-/** By their names. */
+/** File contents by name. */
 export type Files = ReadonlyMap<string, Uint8Array>;
 
-/** What a target has: the numbers of clicks, as often as they are there, or files. */
+/** What a destination stored: the click numbers, including duplicates, or files. */
 export type Found = { readonly numbers: readonly number[] } | { readonly files: Files };
 
 export interface Target {
   readonly service: ServiceName;
   readonly settings: (port: number, folder: string) => Readonly<Record<string, unknown>>;
   readonly read: (port: number) => Promise<Found>;
-  /** Of one that keeps files: a format that others read. */
+  /** For file destinations: the format used with `--foreign`. */
   readonly foreign?: 'avro' | 'parquet';
 }
 
@@ -103,7 +103,7 @@ export const TARGETS: Readonly<Record<string, Target>> = {
 async function searchAll(index: string): Promise<readonly number[]> {
   await fetch(`${index}/_refresh`, { method: 'POST' });
   const numbers: number[] = [];
-  // The id decides between documents of the same number: none may be left out.
+  // Sort by ID as a tiebreaker, so that paging skips no document with a duplicate number.
   for (let after: unknown; ;) {
     const query = {
       size: PAGE,

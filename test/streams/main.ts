@@ -1,5 +1,6 @@
-// `npm run test:streams`: Kafka Streams with processing.guarantee=exactly_once_v2, each program once without faults and once with the
-// broker SIGKILLed under way; both runs must give exactly what follows from the input. See README.md.
+// `npm run test:streams`: runs Kafka Streams applications with processing.guarantee=exactly_once_v2, once
+// without faults and once while the broker is killed. Both runs must produce exactly the expected output. See
+// README.md.
 import { parseArgs } from 'node:util';
 import { JavaPrograms } from '../crash/java-programs.ts';
 import { startTestedBroker } from '../crash/tested-broker.ts';
@@ -28,7 +29,7 @@ const { values } = parseArgs({
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 const records = Number(values.records);
 const seed = Number(values.seed ?? Date.now() % 1_000_000);
-// Whole seconds, so that the times of one run's records are the times of the other's.
+// Round to whole seconds. Both runs use the same record timestamps.
 const now = Math.floor(Date.now() / 1000) * 1000;
 const cases = [
   wordCount(records, PARTITIONS, seed, now),

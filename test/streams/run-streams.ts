@@ -1,4 +1,4 @@
-// One run of a Streams program over its input: without faults, or with the broker killed under way, and the program too.
+// Runs one Streams application over its input, optionally killing the broker and the application.
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
@@ -12,9 +12,9 @@ import type { JavaTools } from '../interop/java/tools.ts';
 import type { StreamsCase } from './streams-case.ts';
 import { violationsOfDeletion, violationsOfRunningGroup } from './streams-tool.ts';
 
-/** How long anything may take before it is called stuck; the clients' own time-outs are up to a minute. */
+/** Timeout for any step. The clients' own timeouts are up to one minute. */
 const PATIENCE_S = 150;
-/** Longer than the session of a member and the transaction of its producer, 10 s each. */
+/** Longer than the session timeout and the transaction timeout, which are 10 s each. */
 const PAUSE_MS = 12_000;
 
 export interface RunOptions {
@@ -23,15 +23,15 @@ export interface RunOptions {
   readonly broker: TestedBroker;
   readonly programs: JavaPrograms;
   readonly kills: number;
-  /** Whether the program is killed too, once, before the broker is. */
+  /** Whether to kill the application once, before the broker is killed. */
   readonly killProgram: boolean;
-  /** Whether a second instance comes while the work is under way, and goes before it is done. */
+  /** Whether a second instance joins during the run and leaves before the end. */
   readonly withSecond: boolean;
-  /** Whether it is paused in between, until the others have what it had. */
+  /** Whether the second instance is paused until its tasks have been reassigned. */
   readonly pausesSecond: boolean;
-  /** How instances agree: `classic`, or `streams` (KIP-1071). */
+  /** The group protocol: `classic`, or `streams` (KIP-1071). */
   readonly protocol: string;
-  /** Kafka's own, which are to know the program's group of the new protocol. */
+  /** Kafka's tools, to check that they can describe and delete the streams group. */
   readonly tools: JavaTools | undefined;
   readonly seed: number;
   readonly say: (line: string) => void;
@@ -39,11 +39,11 @@ export interface RunOptions {
 
 export interface RunResult {
   readonly violations: readonly string[];
-  /** What was done, for a reader. */
+  /** A human-readable summary of the run. */
   readonly figures: string;
 }
 
-/** The input topics with their records, and the empty output topic. */
+/** Creates and fills the input topics, and creates the output topic. */
 async function makeTopics(tool: TopicTool, name: string, options: RunOptions): Promise<void> {
   const { inputs, output } = options.case;
   for (const { topic, records } of inputs) {
@@ -53,7 +53,7 @@ async function makeTopics(tool: TopicTool, name: string, options: RunOptions): P
   await tool.create(`${name}-${output}`, options.partitions);
 }
 
-/** The others take over what the instance has, and it must not write any of it when it goes on. */
+/** Pauses an instance until its tasks move. It must not write output for them after it resumes. */
 async function pauseUnderWay(
   instance: ProgramProcess,
   progress: Progress,
@@ -122,7 +122,7 @@ export async function runStreams(options: RunOptions): Promise<RunResult> {
     const { tools } = options;
     const toldOtherwise = tools === undefined ? [] : await violationsOfRunningGroup(tools, name);
     const how = await program.stop();
-    // Again: what came after all that was due would be a duplicate.
+    // Read again after shutdown. Any record beyond the expected count is a duplicate.
     const records = await tool.read(output, streamsCase.outputCount, PATIENCE_S);
     const violations = [...streamsCase.violationsOf(records), ...toldOtherwise];
     if (tools !== undefined) violations.push(...(await violationsOfDeletion(tools, name)));

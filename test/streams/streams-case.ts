@@ -1,13 +1,13 @@
-// What a Streams program is given and what has to come out, whatever happens to the broker meanwhile.
+// The test cases: the input of each Streams application and the output that it must produce despite faults.
 import type { ReadRecord, TopicRecord } from '../crash/topic-tool.ts';
 
 export interface StreamsCase {
   /** The first argument of StreamsProgram.java. */
   readonly program: string;
-  /** Topics by the part of their name that follows the run's own. */
+  /** Input topics, named by the suffix after the run's prefix. */
   readonly inputs: readonly { readonly topic: string; readonly records: readonly TopicRecord[] }[];
   readonly output: string;
   readonly outputCount: number;
-  /** What in the output is not what it has to be, in words. */
+  /** Returns a description of each error in the output. */
   violationsOf(output: readonly ReadRecord[]): string[];
 }

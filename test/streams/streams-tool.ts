@@ -1,7 +1,7 @@
-// Kafka's own `kafka-streams-groups`, as an operator uses it on the group of a program.
+// Checks the application's group with Kafka's `kafka-streams-groups` tool.
 import type { JavaTools } from '../interop/java/tools.ts';
 
-/** What the tool says of a group with members that it should not. */
+/** Checks the tool's description of a group that has members. */
 export async function violationsOfRunningGroup(tools: JavaTools, group: string): Promise<string[]> {
   const about = ['--describe', '--group', group];
   const violations = [
@@ -13,7 +13,7 @@ export async function violationsOfRunningGroup(tools: JavaTools, group: string):
   return violations.flat();
 }
 
-/** The group of a program that has ended is deleted, with the topics that were made for it. */
+/** Deletes the group of a stopped application and checks that it is no longer listed. */
 export async function violationsOfDeletion(tools: JavaTools, group: string): Promise<string[]> {
   await tools.run('streams', ['--delete', '--group', group]);
   const left = await tools.run('streams', ['--list']);

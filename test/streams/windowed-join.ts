@@ -1,12 +1,13 @@
-// A windowed join of two streams: every pair of one key whose times are at most a second apart, once.
+// A windowed join of two streams. Every pair with the same key and timestamps at most one second apart must
+// appear once.
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import type { ReadRecord, TopicRecord } from '../crash/topic-tool.ts';
 import type { StreamsCase } from './streams-case.ts';
 
-/** As in StreamsProgram.java, in ms. */
+/** Must match StreamsProgram.java. */
 const APART_MS = 1000;
 const KEYS = 50;
-/** The times of all records, from first to last, in ms per record of a side: about two partners for each. */
+/** Timestamp step between the records of one side. It gives each record about two join partners. */
 const MS_PER_RECORD = 20;
 
 export function windowedJoin(records: number, partitions: number, seed: number, now: number): StreamsCase {
@@ -14,7 +15,7 @@ export function windowedJoin(records: number, partitions: number, seed: number, 
   const side = (name: string): TopicRecord[] =>
     Array.from({ length: records }, (_, index) => {
       const key = random.integer(KEYS);
-      // Not quite in the order of time.
+      // Slightly out of timestamp order.
       const timestamp = now + index * MS_PER_RECORD + random.integer(5 * MS_PER_RECORD);
       return { partition: key % partitions, timestamp, key: `k${key}`, value: `${name}${index}` };
     });

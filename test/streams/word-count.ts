@@ -1,5 +1,5 @@
-// Word count: lines go in, after every word its count so far comes out. Exactly once means that each word counts 1, 2, 3, ... up to
-// how often it is there: a number that is missing was lost, one that comes again was counted or written twice.
+// Word count: emits a word's running count for each occurrence. With exactly-once processing, each word's
+// counts are 1, 2, 3 and so on. A gap means a lost update, and a repeat means a duplicate.
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import type { ReadRecord, TopicRecord } from '../crash/topic-tool.ts';
 import type { StreamsCase } from './streams-case.ts';
@@ -13,7 +13,7 @@ export function wordCount(lines: number, partitions: number, seed: number, now: 
   const records: TopicRecord[] = [];
   for (let line = 0; line < lines; line++) {
     const words = Array.from({ length: WORDS_PER_LINE }, () => {
-      // Some words are much more frequent than others, as in any text.
+      // Skew the word frequencies, as in real text.
       const word = `w${random.integer(1 + random.integer(VOCABULARY))}`;
       expected.set(word, (expected.get(word) ?? 0) + 1);
       return word;

@@ -1,4 +1,4 @@
-// The numbers: what the server sends every second, drawn.
+// The dashboard page. It renders the updates that the server pushes.
 
 import * as echarts from 'echarts';
 import type { PageNews } from '../page-news.ts';
@@ -46,7 +46,7 @@ function drawLists(view: PageNews['view']): void {
     )
     .join('');
   const sellers = view.sellers.slice(0, 5).map(({ product, sold, money }) => {
-    // Whoever sends events names the products.
+    // Escape unknown product names, because they come from posted events.
     const name = isProduct(product) ? words.names[product] : new Option(product).innerHTML;
     return `<li>${pictureOf(product)}<span>${name}<br><small>${words.sold(count(sold))}</small></span><b>${won(money)}</b></li>`;
   });
@@ -99,7 +99,7 @@ function drawCharts({ minutes }: PageNews['view']): void {
       barCategoryGap: '28%',
       data: minutes.map(({ clicks }, at) => ({
         value: clicks,
-        // It is not over: it must not look like a fall.
+        // Draw the current, incomplete minute in a lighter color, so that it does not look like a drop.
         itemStyle: { color: at === minutes.length - 1 ? weak : main, borderRadius: [3, 3, 0, 0] },
       })),
     },
@@ -113,7 +113,7 @@ function drawCharts({ minutes }: PageNews['view']): void {
       lineStyle: { color: money, width: 2.5 },
       itemStyle: { color: money },
       areaStyle: { color: money, opacity: 0.14 },
-      // Without the minute that goes on.
+      // Omit the current, incomplete minute.
       data: minutes.slice(0, -1).map(({ money }) => money),
     },
   });

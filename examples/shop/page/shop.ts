@@ -1,4 +1,4 @@
-// The shop: a few products, a cart, and a click on each of them goes to the collector.
+// The shop page: a few products and a cart. Every click is sent to the collector.
 
 import type { ShopEvent, Step } from '../shop-event.ts';
 import { language, pictureOf, prepare, type Product, won, WORDS } from './words.ts';
@@ -13,7 +13,7 @@ const visitor = (sessionStorage['visitor'] ??= `you-${crypto.randomUUID().slice(
 const cart: Product[] = [];
 let thanked = false;
 
-/** As any page sends it: it arrives though the page is left. */
+/** Uses a beacon, which is delivered even if the visitor leaves the page. */
 function tell(step: Step, product: Product): void {
   const amount = step === 'pay' ? prices[product] : 0;
   const event: ShopEvent = { step, visitor, product, amount, source: 'direct', at: new Date().toISOString() };

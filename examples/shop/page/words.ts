@@ -1,4 +1,4 @@
-// Everything the pages say, in English and Korean, and the pictures of the products.
+// The pages' text in English and Korean, and the product pictures.
 
 export const WORDS = {
   en: {
@@ -116,7 +116,7 @@ export const WORDS = {
 export type Language = keyof typeof WORDS;
 export type Product = keyof (typeof WORDS)['en']['names'];
 
-/** Filled outlines on a field of 64 by 64, and the colour of the glaze. */
+/** An SVG path on a 64 by 64 canvas, and its fill color. */
 const PICTURES: Readonly<Record<Product, readonly [outline: string, glaze: string]>> = {
   moonjar: [
     'M25 9h14v4c10 3 17 11 17 21 0 12-8 19-16 21v2H24v-2C16 53 8 46 8 34c0-10 7-18 17-21z',
@@ -147,18 +147,21 @@ export function pictureOf(product: string): string {
   return `<svg viewBox="0 0 64 64" aria-hidden="true"><path d="${outline}" fill="${glaze}"/></svg>`;
 }
 
-/** The browser's, or what was chosen before. */
+/** Returns the previously chosen language, or the browser's. */
 export function language(): Language {
   return (localStorage.getItem('language') ?? navigator.language).startsWith('ko') ? 'ko' : 'en';
 }
 
 export const won = (amount: number): string => `₩${Math.round(amount).toLocaleString('en')}`;
 
-/** For axes: 2M, 200만. */
+/** A compact format for chart axes: 2M, 200만. */
 export const shortWon = (amount: number): string =>
   `₩${new Intl.NumberFormat(language(), { notation: 'compact' }).format(amount)}`;
 
-/** Puts words into all that has `data-say`, and lets the buttons of the head work. `changed`: draw again. */
+/**
+ * Translates all elements with `data-say` and wires up the header buttons. Calls `changed` when the page must
+ * be redrawn.
+ */
 export function prepare(changed: () => void): void {
   const say = (): void => {
     const words = WORDS[language()];

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { registeredBrokers } from './broker-addresses.ts';
 import { brokerSettingsFrom } from './settings/broker-settings.ts';
 
-/** What clients are told of a broker whose listeners are bound to 10.0.0.1, from port 9001 on. */
+/** Returns the advertised addresses of a broker whose listeners are bound to 10.0.0.1, from port 9001. */
 function told(...sets: string[]): string[] {
   const { settings } = brokerSettingsFrom('', ['ssl.keystore.location=/k', ...sets]);
   const bound = settings.listeners.map((_, i) => ({ host: '10.0.0.1', port: 9001 + i }));

@@ -1,6 +1,8 @@
-// Where the brokers of a process are: what they listen on, what clients are told, and how they reach each other.
+// Computes the bind, advertised and inter-broker addresses of a process's brokers. Each broker uses the ports
+// after those of the previous one, one per listener:
 //
-//   broker 0    9092 9093        a broker takes the ports behind those of the one before, one for each of its listeners
+//   broker 0    9092 9093        a broker takes the ports behind those of the one before, one for each of its
+//                                listeners
 //   broker 1    9094 9095
 import type { Address } from '@moldau/runtime';
 import { endpointOf } from './image/broker-endpoint.ts';
@@ -11,7 +13,7 @@ import type { ListenerSettings } from './settings/listeners.ts';
 
 const EVERYWHERE: readonly string[] = ['', '0.0.0.0', '::'];
 
-/** What the broker of this number has where the first one has `address`. */
+/** Shifts the first broker's address to that of the broker with this index. */
 export function ofBroker({ host, port }: Address, number: number, listeners: number): Address {
   return { host, port: port === 0 ? 0 : port + number * listeners };
 }
@@ -20,19 +22,22 @@ export function boundTo({ host, port }: ListenerAddress): Address {
   return { host: host === '' ? '0.0.0.0' : host, port };
 }
 
-/** Where a broker is reached from its own machine: who listens everywhere, listens here. */
+/** Replaces a wildcard bind address with the loopback address. */
 export function fromInside({ host, port }: Address): Address {
   if (host === '0.0.0.0') return { host: '127.0.0.1', port };
   return host === '::' || host === '' ? { host: '::1', port } : { host, port };
 }
 
-/** A certificate is for the name that somebody has written, not for the address that it stands for. */
+/**
+ * A TLS listener advertises its configured host name instead of the resolved address, because the certificate
+ * is issued for the name.
+ */
 function byName({ address, tls }: ListenerSettings, bound: Address): Address {
   const isName = tls !== undefined && address !== undefined && !EVERYWHERE.includes(address.host);
   return isName ? { host: address.host, port: bound.port } : bound;
 }
 
-/** Where a broker of another process is reached. */
+/** Returns the inter-broker address of a broker in another process. */
 export function addressOfPeer(
   { brokers }: MetadataImage,
   id: number,
@@ -42,7 +47,11 @@ export function addressOfPeer(
   return broker && endpointOf(broker, peerListener.name);
 }
 
-/** As the metadata names them: where clients reach them. @param addresses of each broker, its listeners in the order of the settings */
+/**
+ * Builds the broker registrations for the metadata, with their advertised addresses.
+ *
+ * @param addresses the bound addresses of each broker, in the order of `listeners`
+ */
 export function registeredBrokers(
   { listeners, brokerRack: rack }: BrokerSettings,
   brokers: readonly { readonly id: number }[],

@@ -1,4 +1,5 @@
-// One broker: its listener, its handlers, its coordinators, over the partitions and the metadata that all brokers of the process share.
+// One broker: its listeners, API handlers and coordinators. Partitions and metadata are shared by all brokers
+// of the process.
 import {
   metadataRequest,
   metadataResponse,
@@ -60,36 +61,36 @@ export interface BrokerOptions {
   readonly logs: LogStore;
   readonly dataFolder: string;
   readonly holdsLease: Services['holdsLease'];
-  /** Connections that the process can have open for this broker. */
+  /** The number of sockets that this broker may use. */
   readonly maxSockets: number;
-  /** Of all brokers of the process together. */
+  /** Shared by all brokers of the process. */
   readonly mutationQuotas: MutationQuotas;
-  /** Of all connections of the process. */
+  /** Shared by all brokers of the process. */
   readonly accounts: ConnectionAccounts;
-  /** What this broker may take for what it keeps by itself: its share of the process. */
+  /** This broker's part of the process's memory budget. */
   readonly plan: MemoryPlan;
-  /** For the frames of produce requests, of all brokers of the process. */
+  /** Buffers for Produce requests. Shared by all brokers of the process. */
   readonly memory: ReusedMemory;
-  /** Of the event loop, which all brokers of the process share. */
+  /** Shared by all brokers of the process. */
   readonly turns: Turns;
   /** Shared by all brokers of the process. */
   readonly decompression: Decompression;
   /** Shared by all brokers of the process. */
   readonly telemetry: ClientTelemetry;
-  /** By which brokers reach each other. */
+  /** Opens connections to other brokers. */
   readonly peerDialer: Dialer;
-  /** Reads a text of the web. */
+  /** Fetches the text at a URL. */
   readonly readUrl: (url: string) => Promise<string>;
-  /** See Storage. */
+  /** See `Storage.membership`. */
   readonly members: Membership | undefined;
   isOfThisProcess(brokerId: number): boolean;
-  /** Where a broker of this run is reached by the others; undefined when there is no such broker. */
+  /** Returns a broker's inter-broker address, or undefined if the broker is unknown. */
   addressOf(brokerId: number): Address | undefined;
-  /** Those of all brokers of the process. */
+  /** The connections between brokers of this process. */
   readonly ownConnections: OwnConnections;
-  /** By the name of the listener. */
+  /** Keyed by listener name. */
   readonly tls: ReadonlyMap<string, DoorTls>;
-  /** False: the process has no other threads. */
+  /** If false, all work runs on the event loop. */
   readonly threads: boolean;
   readonly logger: Logger;
   /** For tests. */
@@ -228,29 +229,29 @@ export class Broker {
   }
 
   /**
-   * Binds the addresses, one for each listener of the settings; connections are refused until `open`. Resolves to the addresses with their real
-   * ports.
+   * Binds one address per configured listener. Connections are rejected until `open` is called. Resolves to
+   * the bound addresses.
    */
   listen(addresses: readonly Address[]): Promise<Address[]> {
     return this.#server.listen(addresses.map((address, i) => ({ door: this.#doors[i] as Door, address })));
   }
 
-  /** From now on connections are served. */
+  /** Starts serving connections. */
   open(): void {
     this.#server.open();
   }
 
-  /** Sends all clients elsewhere, until `open`. */
+  /** Closes and rejects connections until `open` is called. */
   suspend(): void {
     this.#server.suspend();
   }
 
-  /** Whether another broker, one that answers, says that this one is no part of the cluster any more. */
+  /** Resolves to true if another broker reports that this one is no longer in the cluster. */
   isLeftOut(): Promise<boolean> {
     const { metadata, brokerId } = this.services;
     const others = [...metadata.image.brokers.keys()].filter((id) => id !== brokerId);
     const answers = others.map((id) => this.#peers.ask(id, METADATA, newMetadataRequest({ topics: [] })));
-    // One that says so is enough: another may be silent for long.
+    // The first such response decides, because other brokers may be unresponsive.
     return new Promise((resolve) => {
       const heard = answers.map(async (answer) => {
         if ((await answer).brokers.every(({ nodeId }) => nodeId !== brokerId)) resolve(true);
@@ -259,7 +260,7 @@ export class Broker {
     });
   }
 
-  /** Stops taking connections and lets waiting requests go; what was appended is still committed by the logs. */
+  /** Stops serving and completes delayed requests. Records that were already appended are still committed. */
   async close(): Promise<void> {
     await this.#server.stopListening();
     this.services.waitingFetches.close();
@@ -297,7 +298,7 @@ function doorsOf(
   }));
 }
 
-/** As many as the topic has; before it is made, as many as it will get. */
+/** Returns the partition count of `__consumer_offsets`, or the configured count if it does not exist yet. */
 function groupPartitions(image: MetadataImage, settings: BrokerSettings): number {
   return image.topics.get(GROUP_METADATA_TOPIC)?.partitions.length ?? settings.offsetsTopicNumPartitions;
 }

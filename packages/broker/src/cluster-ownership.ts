@@ -53,7 +53,7 @@ export async function admitToBucket(options: AdmissionOptions): Promise<BucketOw
   return ownership;
 }
 
-/** Whether the error, or its cause, says that PostgreSQL has lost something that it had acknowledged. */
+/** Returns true if the error or one of its causes means that PostgreSQL has lost acknowledged data. */
 export function isDataLoss(error: unknown): boolean {
   if (error instanceof ClusterError) return error.code === 'LOST';
   if (error instanceof LogError) return error.code === 'FAILED';

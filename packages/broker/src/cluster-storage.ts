@@ -1,6 +1,7 @@
-// The engine for more than one machine: PostgreSQL decides, an object store keeps the bytes. The folder of the process holds only who it is.
+// Opens the cluster storage engine: PostgreSQL for metadata and sequencing, and object storage for records.
+// The data directory holds only the process's identity.
 //
-// Imported when a cluster is asked for, so that the embedded engine starts without any of it.
+// This module is loaded only in cluster mode.
 import { openBucket } from '@moldau/runtime/node/open-bucket.ts';
 import { admitToBucket, isDataLoss } from './cluster-ownership.ts';
 import { openDataFolder } from './data-folder.ts';
@@ -19,21 +20,24 @@ import { Undo } from './undo.ts';
 import { waitForService } from './wait-for-service.ts';
 
 export interface ClusterPlace {
-  /** `postgres://user@host/database`, with several hosts where a standby may take over. */
+  /** `postgres://user@host/database`. List several hosts to allow failover to a standby. */
   readonly postgres: string;
   /** `s3://name` or `s3://name/prefix`. */
   readonly bucket: string;
-  /** Of a store that is not Amazon's. */
+  /** The endpoint of an S3-compatible service other than AWS. */
   readonly endpoint: string | undefined;
-  /** How long a process that is not heard of keeps what it leads. */
+  /** How long a process may be unresponsive before its partitions fail over. */
   readonly leaseMs: number;
-  /** Its version, for those who look at the cluster. */
+  /** The software version, shown in the cluster status. */
   readonly program: string;
   /** Serves a copy of the database without ever changing the bucket. Default false. */
   readonly readOnly?: boolean | undefined;
 }
 
-/** @throws DataFolderError, DatabaseError, ObjectStoreError, MetadataError, LogError, OwnershipError (rejects) */
+/**
+ * @throws DataDirectoryError, DatabaseError, ObjectStoreError, MetadataError, LogError or OwnershipError when
+ *   the storage is opened
+ */
 export const clusterStorage =
   (place: ClusterPlace): OpenStorage =>
   (options) =>

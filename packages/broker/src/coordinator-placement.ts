@@ -1,5 +1,6 @@
-// Which broker coordinates what: the leader of a partition of `__consumer_offsets` coordinates the groups that fall on it, the leader of a partition of
-// `__transaction_state` the transactions. Follows the image and tells each broker's coordinators what they have got and what they have lost.
+// Notifies the coordinators when they gain or lose a partition. The leader of a partition of
+// `__consumer_offsets`, `__transaction_state` or `__share_group_state` is the coordinator for the keys that
+// hash to it.
 import type { Clock } from '@moldau/runtime';
 import type { CoordinatorLog } from './coordinator/coordinator-log.ts';
 import { OpeningCoordinatorLog } from './coordinator/opening-coordinator-log.ts';
@@ -15,10 +16,10 @@ import type { Partitions } from './partition/partitions.ts';
 import type { Logger } from './telemetry/logger.ts';
 import type { Broker } from './broker.ts';
 
-/** How long after it could not be opened a partition is looked for again, in ms. */
+/** The delay before checking again for a partition that is not open yet. */
 const RETRY_MS = 200;
 
-/** What is told to a coordinator. */
+/** The notifications that a coordinator receives. */
 interface Coordinator {
   onLeader(partition: number, epoch: number, log: CoordinatorLog): Promise<void>;
   onResigned(partition: number): void;
@@ -49,7 +50,7 @@ const KINDS: readonly Kind[] = [
   },
 ];
 
-/** Who leads a partition, in which epoch, of which topic of the name. */
+/** The leadership of one coordinator partition. */
 interface Told {
   readonly topicId: string;
   readonly leader: number;
@@ -60,7 +61,7 @@ export class CoordinatorPlacement {
   readonly #brokers: ReadonlyMap<number, Broker>;
   readonly #partitions: Partitions;
   readonly #logger: Logger;
-  /** What has been told, by kind, then by partition. */
+  /** The leadership that was last reported to the coordinators, by coordinator type and partition. */
   readonly #told = new Map<Kind, Map<number, Told>>(KINDS.map((kind) => [kind, new Map<number, Told>()]));
   readonly #clock: Clock;
   readonly #unsubscribe: () => void;
@@ -129,7 +130,7 @@ export class CoordinatorPlacement {
     if (broker !== undefined) kind.of(broker).onResigned(index);
   }
 
-  /** At once: until the partition is open, and its state is read, requests wait. */
+  /** Notifies the coordinator immediately. Its requests wait until the partition is open and loaded. */
   #lead(kind: Kind, index: number, told: Told): void {
     const broker = this.#brokers.get(told.leader);
     if (broker === undefined) return;
@@ -139,7 +140,10 @@ export class CoordinatorPlacement {
       .catch((error: unknown) => this.#logger.error({ partition: index, err: error }, kind.failure));
   }
 
-  /** Never, when others lead by then: nobody waits for it. */
+  /**
+   * Waits for the partition to open. Never resolves if leadership moves first, because nothing waits for it
+   * then.
+   */
   async #opened(kind: Kind, index: number, told: Told): Promise<CoordinatorLog> {
     for (;;) {
       await this.#partitions.settled(kind.topic);

@@ -35,7 +35,7 @@ test('a folder of another version, or an unreadable one, is left alone', async (
       (error: DataFolderError) => error.code === 'FORMAT' && /Nothing was changed/.test(error.message),
     );
     assert.equal(await file.size(), content.length);
-    // The lock was given back.
+    // The lock was released.
     await (await disk.lock('/data/.lock')).release();
   }
 });

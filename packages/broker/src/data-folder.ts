@@ -1,25 +1,25 @@
-// The data folder as a whole: one owner at a time, and a version, so that no program works on what it does not understand.
+// Locks the data directory and checks its format version and storage engine.
 //
 //   <data>/.lock        held while a broker runs
-//   <data>/moldau.json  { "format": 1 }; written when the folder is first used
+//   <data>/moldau.json  { "format": 1 }, written on first use
 //   <data>/clock.json   the wall clock at the last checkpoint (time/local-clock.ts)
 //   <data>/metadata/    the metadata log
 //   <data>/logs/        the partitions and the write-ahead log
-//   <data>/adopting/    what an adoption has copied so far (adopt/adopt.ts); of one that did not end it is removed by whoever takes the folder next
+//   <data>/adopting/    staging area of `moldau adopt`; leftovers are removed on open
 //
-// Must stay true: nothing below the folder is read or written before the lock is held and the version is known.
+// Invariants: no data is read or written before the lock is held and the version has been checked.
 import { DiskError, type Disk, type DiskLock } from '@moldau/runtime';
 import { makeDurableDirectory, replaceWhole } from '@moldau/runtime/small-files.ts';
 
-/** The version of all that lies in the folder. A change that older programs cannot read raises it. */
+/** The format version of the data directory. Increase it for changes that older releases cannot read. */
 export const DATA_FORMAT = 1;
 
 const MAX_VERSION_FILE_BYTES = 4096;
 
 /**
- * - `LOCKED`   another process owns the folder
- * - `FORMAT`   the folder is of a version that this program does not know, or its version file cannot be read
- * - `ENGINE`   the folder is of a process in a cluster, and this is none, or the other way round
+ * - `LOCKED`: another process holds the directory.
+ * - `FORMAT`: the format version is unsupported or unreadable.
+ * - `ENGINE`: the directory belongs to the other storage engine.
  */
 export class DataFolderError extends Error {
   override readonly name = 'DataFolderError';
@@ -33,17 +33,19 @@ export class DataFolderError extends Error {
 export interface DataFolder {
   readonly metadata: string;
   readonly logs: string;
-  /** Gives the folder up. */
+  /** Releases the lock. */
   release(): Promise<void>;
 }
 
 /**
- * Takes the folder, making it if it is missing.
- * @param ofCluster for a process of a cluster, which has its records elsewhere
- * @throws DataFolderError, DiskError
+ * Locks the data directory, creating it if it is missing.
+ *
+ * @param isCluster true if the process uses the cluster engine
+ * @throws DataDirectoryError, DiskError
  */
 export async function openDataFolder(disk: Disk, folder: string, ofCluster = false): Promise<DataFolder> {
-  // With its name, and those above it: all that is acknowledged later would be gone with them.
+  // Sync the parent directories too. If their entries were lost, all acknowledged data would be lost with
+  // them.
   await makeDurableDirectory(disk, folder);
   const lock = await takeLock(disk, folder);
   try {
@@ -92,7 +94,10 @@ async function checkVersion(disk: Disk, folder: string): Promise<void> {
   );
 }
 
-/** A flag that was forgotten would otherwise start a broker without any of its topics, and clients make them anew. */
+/**
+ * Without this check, a forgotten --cluster flag would start an empty broker, and clients would recreate
+ * their topics in it.
+ */
 async function checkEngine(disk: Disk, folder: string, ofCluster: boolean): Promise<void> {
   const trace = ofCluster ? 'logs' : 'metadata/cluster.json';
   if (!(await disk.exists(`${folder}/${trace}`))) return;

@@ -1,4 +1,5 @@
-// Where share groups' dead letters go, and how they get there: the rules of KIP-1191 for topics, and requests to the brokers that lead them.
+// Connects the dead-letter writer to the broker. Validates the dead-letter topic (KIP-1191) and produces to
+// its leaders.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { newProduceRequest, produceRequest, produceResponse } from '@moldau/protocol/generated/produce.ts';
 import { uuidFromString } from '@moldau/protocol/uuid.ts';
@@ -21,7 +22,7 @@ export interface DeadLettersOfBrokerOptions extends Pick<DeadLettersOptions, 'on
   readonly peers: Peers;
   readonly access: Access;
   readonly audit: Audit;
-  /** As they are now. */
+  /** Returns the current broker config. */
   settings(): BrokerSettings;
   configOf(groupId: string): ShareGroupConfig;
   createTopic(name: string): Promise<ErrorCode>;

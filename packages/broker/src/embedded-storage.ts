@@ -1,4 +1,5 @@
-// The engine for one machine: metadata log and partitions in a data folder, which belongs to this process alone.
+// Opens the local storage engine: the metadata log and the partitions in a data directory that this process
+// owns.
 import { openDataFolder } from './data-folder.ts';
 import { openLocalLogStore } from './log/local/local-log-store.ts';
 import { brokersForRun } from './metadata/brokers-for-run.ts';
@@ -11,8 +12,9 @@ import { openLocalClock } from './time/local-clock.ts';
 import { Undo } from './undo.ts';
 
 /**
- * @param durability `fsync`: acknowledged means durable. `os`: acknowledged means handed to the operating system
- * @throws DataFolderError, MetadataError, LogError, DiskError (rejects)
+ * @param durability with `fsync`, records are synced before they are acknowledged. With `os`, they are only
+ *   written to the page cache.
+ * @throws DataDirectoryError, MetadataError, LogError or DiskError when the storage is opened
  */
 export const embeddedStorage =
   (durability: 'fsync' | 'os'): OpenStorage =>
@@ -73,7 +75,7 @@ async function open(options: StorageOptions, durability: 'fsync' | 'os'): Promis
   });
 }
 
-/** Makes the cluster if it is new, and tells the metadata which brokers there are in this run. */
+/** Creates the cluster on first start, and registers this run's brokers in the metadata. */
 async function beginRun(
   { settings, random }: StorageOptions,
   metadata: MetadataStore,
@@ -91,7 +93,8 @@ async function beginRun(
       return { changes, answer: undefined };
     });
   } catch (error) {
-    // The disk is full. Reads are served all the same: only that there was one more run is not noted.
+    // The disk is full. If the brokers are unchanged, only the run counter is lost, so start anyway and serve
+    // reads.
     if (!(isAsBefore && error instanceof MetadataError && error.code === 'UNAVAILABLE')) throw error;
   }
 }

@@ -1,4 +1,4 @@
-// A user that the program itself makes, before there is anybody who could: the first administrator of a secured broker.
+// Creates the first administrator of a secured broker, before any client could do so.
 import { randomBytes } from 'node:crypto';
 import type { Broker } from './broker.ts';
 import type { MetadataImage } from './image/image.ts';
@@ -10,7 +10,10 @@ const ITERATIONS = 8192;
 const SALT_BYTES = 24;
 const MECHANISMS = Object.values(ScramMechanism);
 
-/** Makes the user, who logs in by either kind of SCRAM. False: there is one of that name, whose password stays. */
+/**
+ * Creates a user with credentials for both SCRAM mechanisms. Returns false, and keeps the password, if the
+ * user already exists.
+ */
 export async function ensureUser(
   { services: { metadata } }: Broker,
   name: string,
@@ -25,7 +28,7 @@ export async function ensureUser(
     const salted = await saltedPassword(password, salting, true);
     added.push(credentialOf({ name, ...salting, saltedPassword: salted }));
   }
-  // Another process of the cluster may have been quicker.
+  // Another process of the cluster may have created the user in the meantime.
   return await metadata.propose((image) =>
     isThere(image)
       ? { changes: [], answer: false }

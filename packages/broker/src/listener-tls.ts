@@ -1,4 +1,4 @@
-// TLS of all listeners of a process: one set of certificates each, which its brokers share.
+// Loads the certificates of each TLS listener. The brokers of a process share them.
 import assert from 'node:assert/strict';
 import type { ListenerTls, Network } from '@moldau/runtime';
 import { ListenerCertificates, type CertificateSurroundings } from './security/tls/listener-certificates.ts';
@@ -8,12 +8,15 @@ import type { BrokerSettings } from './settings/broker-settings.ts';
 import type { TlsSettings } from './settings/tls-settings.ts';
 
 export interface ListenersTls {
-  /** By the name of the listener; those without TLS are not in it. */
+  /** Keyed by listener name. Contains only TLS listeners. */
   readonly doors: ReadonlyMap<string, DoorTls>;
   close(): void;
 }
 
-/** @param current the settings of now. @throws CertificateError (rejects) */
+/**
+ * @param current returns the current broker config
+ * @throws CertificateError
+ */
 export async function openListenersTls(
   { listeners }: BrokerSettings,
   current: () => BrokerSettings,

@@ -1,27 +1,30 @@
-// Who may have how many files open. The system has one limit for files and sockets together, so that without shares whoever connects often enough
-// takes the files away from the log, and whoever writes to many partitions takes the sockets away from clients.
+// Divides the limit on open files between segments and connections. The OS has one limit for both, so a
+// connection flood could otherwise starve the log, and many active partitions could starve clients.
 //
-//     limit = reserve (write-ahead log, metadata, folders being read) + segments + connections
+//     limit = reserve (write-ahead log, metadata, directory listings) + segments + connections
 //
-// Must stay true: the sum of all shares is not above the limit.
+// Invariants: the allocations never add up to more than the limit.
 
-/** The write-ahead log has up to 32 files and those that are free, each opened twice; the rest are short-lived. */
+/**
+ * The write-ahead log has up to 32 active files plus its free files, each opened twice. The other reserved
+ * files are short-lived.
+ */
 const RESERVE = 160;
 /** A segment that is written durably is opened twice. */
 const DESCRIPTORS_A_SEGMENT = 2;
-/** More do not make anything faster. */
+/** More open segments do not improve performance. */
 const MOST_SEGMENTS = 1000;
-/** Segments get that part at most: one that is closed is opened again at the price of a moment, a client that is refused does not work. */
+/** Connections get most of the limit, because reopening a segment is cheap and rejecting a client is not. */
 const PART_OF_SEGMENTS = 1 / 4;
 
 export interface OpenFileShares {
-  /** Segment files open at a time. */
+  /** The maximum number of open segment files. */
   readonly segments: number;
-  /** Connections to each broker. */
+  /** The maximum number of connections per broker. */
   readonly connections: number;
 }
 
-/** `limit`: of the process; undefined where there is none. */
+/** @param limit the process's limit on open files, or undefined if there is none */
 export function openFileShares(limit: number | undefined, brokers: number): OpenFileShares {
   if (limit === undefined) return { segments: MOST_SEGMENTS, connections: Infinity };
   const shared = Math.max(0, limit - RESERVE);

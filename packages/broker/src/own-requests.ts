@@ -1,9 +1,11 @@
-// Requests that a broker makes of itself: the handler is called with the message, and no byte is written.
 import { BROKER_PRINCIPAL } from './security/acls/access.ts';
 import { openLogin } from './security/sasl/login.ts';
 import type { AnyApi, RequestContext, Services } from './handlers/services.ts';
 
-/** Carries out a request in its highest version. Throws when there is no such API. */
+/**
+ * Handles a request from the broker to itself, in the API's highest version, without encoding it. Throws if
+ * the API is unknown.
+ */
 export async function ownRequest(
   services: Services,
   apis: ReadonlyMap<number, AnyApi>,
@@ -15,7 +17,7 @@ export async function ownRequest(
   return api.handle(services, ownContext(services, api.request.highestVersion), request);
 }
 
-/** No connection is behind it: nothing holds it back, and it never ends. */
+/** A context without a connection: it is never throttled and never closes. */
 const ownContext = (services: Services, apiVersion: number): RequestContext => ({
   apiVersion,
   clientId: `broker-${services.brokerId}`,

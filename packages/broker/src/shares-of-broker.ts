@@ -1,4 +1,4 @@
-// Share groups at one broker, put together: the coordinator that keeps their state, and the partitions that they read here.
+// Assembles a broker's share group components: the share coordinator, share partitions and share sessions.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   listOffsetsRequest,
@@ -46,11 +46,10 @@ export interface SharesOptions {
   readonly turns: Turns;
   readonly decompression: Decompression;
   readonly logger: Logger;
-  /** Makes a topic of the broker's own if it is missing. */
+  /** Creates an internal topic if it does not exist. */
   ensureTopic(name: string): Promise<ErrorCode>;
-  /** Makes a topic for dead letters. */
   createDeadLetterTopic(name: string): Promise<ErrorCode>;
-  /** As they are now; `settings` are those of the start. */
+  /** Returns the current broker config. `config` is the one from startup. */
   currentSettings(): BrokerSettings;
 }
 
@@ -72,7 +71,7 @@ export function sharesOfBroker(options: SharesOptions): Shares {
     },
   });
   const partitions = sharePartitions(options, configOf, store);
-  // An administrator may ask for thousands of partitions at once.
+  // An administrator may request thousands of partitions in one call.
   const inTurn = async <Answer>(ask: () => Promise<Answer>): Promise<Answer> => {
     await options.turns.pause(store);
     return ask();
@@ -156,7 +155,7 @@ function sharePartitions(
   });
 }
 
-/** As the partition's leader says. */
+/** Queries the partition's leader for its end offset. */
 async function endOffsetOf(
   { metadata, peers }: SharesOptions,
   topicId: string,
@@ -178,7 +177,7 @@ async function endOffsetOf(
   }
 }
 
-/** The first ones: a log is no place for thousands. */
+/** The maximum number of offset ranges in a log line. */
 const RANGES_TOLD = 10;
 
 const textOf = (ranges: readonly OffsetRange[]): string =>

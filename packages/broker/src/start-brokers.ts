@@ -1,9 +1,12 @@
-// The composition root: everything a process of Moldau consists of, put together in the order in which it may start, and taken apart in
-// the order in which nothing acknowledged is lost.
+// The composition root. Starts the components of a broker process in dependency order, and stops them in
+// reverse order so that no acknowledged data is lost.
 //
-//   storage (metadata, logs) -> ports -> brokers join -> partitions -> coordinators -> open -> brokers get their share
+//   storage -> bind ports -> register brokers -> open partitions -> coordinators -> serve -> take over
+//   leadership
 //
-// Must stay true: no request is served before all of it has recovered; a failure on the way gives back what was taken.
+// Invariants:
+// - No request is served before recovery is complete.
+// - A failed startup releases everything that it had acquired.
 import type { Address, Clock, Disk, Network, Random } from '@moldau/runtime';
 import { addressOfPeer, boundTo, fromInside, ofBroker, registeredBrokers } from './broker-addresses.ts';
 import { Broker } from './broker.ts';
@@ -38,7 +41,7 @@ import type { ClientMetrics } from './telemetry/client-metrics/client-metrics.ts
 import { ClientTelemetry } from './telemetry/client-metrics/client-telemetry.ts';
 import type { Logger } from './telemetry/logger.ts';
 
-/** Memory kept for the frames to come, in bytes. */
+/** The idle memory that the Produce buffer pool keeps. */
 const IDLE_FRAME_BYTES = 16 * 1024 * 1024;
 
 export interface StartOptions {
@@ -47,43 +50,54 @@ export interface StartOptions {
     readonly random: Random;
     readonly disk: Disk;
     readonly network: Network;
-    /** Reads a small text of the web, or a file: the keys that sign tokens. */
+    /** Fetches the text at a URL or file path. Used for the JWKS. */
     readonly readUrl?: (url: string) => Promise<string>;
-    /** False where there are no other threads, as in a simulated world: all compression is done on the event loop then. */
+    /** Set to false to run all compression and hashing on the event loop, as simulations require. */
     readonly threads?: false;
-    /** Files and sockets that the process may have open; undefined: any number. */
+    /** The process's limit on open files and sockets. Undefined means no limit. */
     readonly openFiles?: number | undefined;
   };
-  /** The process's own folder; made if missing. All data lies there unless `storage` says otherwise. */
+  /** The data directory, which is created if it is missing. It holds all data unless `storage` is set. */
   readonly folder: string;
-  /** Another engine than the data folder's. */
+  /** The storage engine. Default: the local engine. */
   readonly storage?: OpenStorage | undefined;
-  /** Where the first listener of the first broker is; the others take the next ports (with port 0, any free ones). */
+  /**
+   * The address of the first broker's first listener. Further brokers use the following ports, or any free
+   * ports if the port is 0.
+   */
   readonly listen: Address;
   readonly brokers: number;
-  /** Of the data folder's engine. `fsync`: acknowledged means durable. `os`: acknowledged means handed to the operating system. */
+  /**
+   * For the local engine. With `fsync`, records are synced before they are acknowledged. With `os`, they are
+   * only written to the page cache.
+   */
   readonly durability: 'fsync' | 'os';
   readonly settings: BrokerSettings;
   readonly logger: Logger;
-  /** The storage has failed for good: the process must end and recover at its next start. */
+  /** Called on a fatal storage error. The process must exit, and recovers at its next startup. */
   readonly onFatal: (reason: Error) => void;
-  /** For tests: sees every request before its handler does. */
+  /** For tests. Sees every request before its handler does. */
   readonly interceptor?: RequestInterceptor;
 }
 
 export interface RunningBrokers {
-  /** Where the first listener of each broker is, in order of its id. */
+  /** The address of each broker's first listener, in broker ID order. */
   readonly addresses: readonly Address[];
   readonly brokers: readonly Broker[];
-  /** What clients have pushed of their metrics (KIP-714). */
+  /** The metrics that clients have pushed (KIP-714). */
   readonly clientMetrics: ClientMetrics;
-  /** Stops in order: no new requests, what was appended is committed, files are closed, the folder is given up. */
+  /**
+   * Shuts down gracefully: stops serving, commits appended records, closes files and unlocks the data
+   * directory.
+   */
   stop(): Promise<void>;
 }
 
 /**
- * Starts `brokers` brokers over one data folder. Resolves when all of them answer.
- * @throws DataFolderError, MetadataError, LogError, DiskError, or the reason why a port cannot be had; nothing runs then
+ * Starts the brokers of a process. Resolves when all of them are serving.
+ *
+ * @throws DataDirectoryError, MetadataError, LogError, DiskError, or an error from binding a port. Nothing is
+ *   left running.
  */
 export async function startBrokers(given: StartOptions): Promise<RunningBrokers> {
   const { settings, logger } = given;
@@ -145,7 +159,7 @@ export async function startBrokers(given: StartOptions): Promise<RunningBrokers>
     const stepDown = new StepDown(brokers, runtime.clock, logger);
     undo.push(async () => stepDown.close());
     storage.onSilence((silent) => stepDown.silence(silent));
-    // First of all: whoever asks from then on is told who leads instead.
+    // This runs first at shutdown, so that clients are redirected to the new leaders.
     undo.push(() => storage.leave().then(() => partitions.settled()));
     await storage.ready();
     const healer = new ReplicaHealer({
@@ -160,7 +174,7 @@ export async function startBrokers(given: StartOptions): Promise<RunningBrokers>
   });
 }
 
-/** Loaded only where a listener speaks TLS. */
+/** The TLS code is loaded only if a listener needs it. */
 async function openTls(...options: Parameters<typeof openListenersTls>): ReturnType<typeof openListenersTls> {
   const tls = await import('./listener-tls.ts');
   return await tls.openListenersTls(...options);
@@ -249,7 +263,7 @@ function clientTelemetry(
 const noWeb = (url: string): Promise<never> =>
   Promise.reject(new Error(`${url} cannot be read in this world`));
 
-/** Of each broker, its listeners in the order of the settings. */
+/** Binds all listeners. Returns each broker's addresses, in the order of `listeners`. */
 async function listen(
   brokers: readonly Broker[],
   { listen: first, settings: { listeners } }: StartOptions,

@@ -1,11 +1,11 @@
-// A process that hears nothing of its cluster while its clients still reach it. Others may lead by now what it believes to lead, and it would keep its clients from
-// finding them: their heartbeats, their reading and their questions for the leader need nobody else.
+// Stops serving clients if this process has been removed from the cluster without noticing.
 //
-//   serving --silence--> asks the other brokers, again and again --one says that we are left out--> suspended: clients are sent elsewhere
-//      ^                                                                                             |
-//      +--------------------------------- heard of the cluster again --------------------------------+
+// A process that cannot reach PostgreSQL may have lost its partitions. Its clients would not find the new
+// leaders, because it can still respond to their heartbeats, fetches and metadata requests. So while
+// PostgreSQL is unreachable, it polls the other brokers. If one reports that it has been removed, it closes
+// all connections until it has rejoined.
 //
-// When nobody says so, it goes on: if the database is away for all, nobody can have taken over.
+// Otherwise it keeps serving. If the database is down for all processes, no failover can have happened.
 import type { Clock, Timer } from '@moldau/runtime';
 import type { Broker } from './broker.ts';
 import type { Logger } from './telemetry/logger.ts';

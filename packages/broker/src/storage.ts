@@ -1,5 +1,5 @@
-// What the brokers of a process stand on: where metadata and logs are kept, and how the process takes its place among others. The two engines differ here
-// and nowhere above.
+// The interface between a broker process and its storage engine: metadata, logs and cluster membership. Code
+// above this interface is the same for the local and cluster engines.
 import type { Clock, Disk, Random } from '@moldau/runtime';
 import type { BrokerImage } from './image/image.ts';
 import type { LogStore, SharedLogStore } from './log/partition-log.ts';
@@ -9,34 +9,45 @@ import type { BrokerSettings } from './settings/broker-settings.ts';
 import type { Logger } from './telemetry/logger.ts';
 
 export interface Storage {
-  /** The clock for everything above the storage: PostgreSQL's in a cluster, and guarded against jumps. */
+  /**
+   * The clock for everything above the storage layer. It is guarded against jumps, and follows PostgreSQL's
+   * clock in a cluster.
+   */
   readonly clock: Clock;
   readonly metadata: MetadataStore;
   readonly logs: LogStore;
-  /** The same logs, where other processes have their part of them. */
+  /** The same log store with its cluster-only operations. Undefined for the local engine. */
   readonly shared: SharedLogStore | undefined;
-  /** How the processes of a cluster know each other; undefined where there is one. */
+  /** Authenticates the processes of a cluster to each other. Undefined for the local engine. */
   readonly members: Membership | undefined;
-  /** The ids of the brokers of this process. */
+  /** The IDs of this process's brokers. */
   readonly brokerIds: readonly number[];
-  /** What administrators are shown as the place of the logs (DescribeLogDirs). */
+  /** The log directory that DescribeLogDirs reports. */
   readonly place: string;
-  /** The brokers listen: they become part of the image, and lead what nobody else can. */
+  /**
+   * Registers the brokers in the metadata once they are listening. They take over any leaderless partitions.
+   */
   join(brokers: readonly BrokerImage[]): Promise<void>;
-  /** The brokers answer: they are given their share of what others lead. */
+  /** Called once the brokers are serving. They then receive their share of partition leadership. */
   ready(): Promise<void>;
   /**
-   * Calls back with true when the process could have been replaced without hearing of it, and with false when it knows again what it leads. Where nobody
-   * else can, never.
+   * Calls back with true when the process may have been replaced without noticing, and with false once its
+   * metadata is current again. The local engine never calls back.
    */
   onSilence(callback: (silent: boolean) => void): void;
-  /** Whether nobody can have replaced this process without its hearing of it, at this very moment. */
+  /** Returns true if the process's lease is valid now, so it cannot have been replaced. */
   readonly holdsLease: () => boolean;
-  /** Where others can look at this process: `partitions` is asked now and then for those that are led here and not open. */
+  /**
+   * Registers a function that is polled for the partitions which this process leads but has not opened. They
+   * appear in the cluster status.
+   */
   showUnopened?(partitions: () => readonly string[]): void;
-  /** Others lead from now on, if there are any: a planned stop. What is asked for meanwhile is answered. */
+  /**
+   * Hands leadership to other brokers, if any, during a graceful shutdown. Requests are still served
+   * meanwhile.
+   */
   leave(): Promise<void>;
-  /** Commits what was appended and gives everything up. */
+  /** Commits appended records and releases all resources. */
   close(): Promise<void>;
 }
 
@@ -44,17 +55,17 @@ export interface StorageOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly disk: Disk;
-  /** The process's own: all data, or what it remembers of its place in a cluster. */
+  /** The data directory. In a cluster, it holds only the process's identity. */
   readonly folder: string;
-  /** How many brokers the process has. */
+  /** The number of brokers in the process. */
   readonly brokers: number;
-  /** Files that the logs may have open. */
+  /** The maximum number of open segment files. */
   readonly maxOpenFiles: number;
   readonly settings: BrokerSettings;
   readonly logger: Logger;
-  /** The storage has failed for good: the process must end and recover at its next start. */
+  /** Called on a fatal storage error. The process must exit, and recovers at its next startup. */
   readonly onFatal: (reason: Error) => void;
 }
 
-/** Opens an engine. When it rejects nothing is held. */
+/** Opens a storage engine. If it rejects, no resources are held. */
 export type OpenStorage = (options: StorageOptions) => Promise<Storage>;

@@ -1,4 +1,4 @@
-// The transaction coordinator of one broker and what it needs of the others, put together.
+// Assembles a broker's transaction coordinator and partition verifier.
 import {
   addPartitionsToTxnRequest,
   addPartitionsToTxnResponse,
@@ -33,7 +33,7 @@ export interface TransactionsOptions {
   readonly settings: BrokerSettings;
   readonly metadata: MetadataStore;
   readonly peers: Peers;
-  /** The partition of `__consumer_offsets` that keeps a group. */
+  /** Returns the group's partition of `__consumer_offsets`. */
   groupPartition(groupId: string): number;
   readonly logger: Logger;
 }
@@ -80,14 +80,17 @@ export function partitionVerifierOfBroker(
   });
 }
 
-/** As many as the topic has; before it is made, as many as it will get. */
+/** Returns the partition count of `__transaction_state`, or the configured count if it does not exist yet. */
 function transactionPartitions(image: MetadataImage, settings: BrokerSettings): number {
   return (
     image.topics.get(TRANSACTION_STATE_TOPIC)?.partitions.length ?? settings.transactionTopicNumPartitions
   );
 }
 
-/** What the metadata do not have is gone for good: they are durable, and know each partition from its making to its deletion. */
+/**
+ * A partition that is missing from the metadata has been deleted, because the metadata is durable and
+ * authoritative.
+ */
 function leaderOf(image: MetadataImage, topic: string, partition: number): MarkerLeader {
   const found = image.topics.get(topic)?.partitions[partition];
   if (found === undefined) return { kind: 'gone' };

@@ -1,4 +1,4 @@
-// What has to be given back, collected on the way up: all of it is given back, last first, when the way up fails, or at the end.
+// Collects cleanup steps during startup, and runs them in reverse order at shutdown or if startup fails.
 import type { Logger } from './telemetry/logger.ts';
 
 export class Undo {
@@ -13,7 +13,7 @@ export class Undo {
     this.#steps.push(step);
   }
 
-  /** Does `work`; if that throws, gives back what was collected until then, and throws the same. */
+  /** Runs `work`. If it throws, runs the cleanup steps collected so far and rethrows. */
   async ifFails<Result>(work: () => Promise<Result>): Promise<Result> {
     try {
       return await work();
@@ -25,7 +25,11 @@ export class Undo {
     }
   }
 
-  /** Every step, even when some fail. @throws what failed, after all of them */
+  /**
+   * Runs all steps, even if some fail.
+   *
+   * @throws the failure, or an AggregateError if several steps failed
+   */
   async run(): Promise<void> {
     const failures: unknown[] = [];
     for (const step of this.#steps.splice(0).reverse()) {

@@ -1,13 +1,16 @@
-// A start waits a while for PostgreSQL and the object store. After a power cut everything comes back at once and the brokers are quicker than the database; and
-// a service manager gives up on a program that ends a few times in a row.
+// Waits for PostgreSQL or object storage during startup. After a power failure, brokers often start before
+// the database does. Exiting instead could make a service manager stop restarting the broker.
 import type { Clock } from '@moldau/runtime';
 import type { Logger } from './telemetry/logger.ts';
 
-/** How long, in ms. */
 const PATIENCE_MS = 60_000;
 const PAUSE_MS = 1000;
 
-/** @throws what `work` throws, once time is up or when waiting would not help (rejects) */
+/**
+ * Retries `work` while it fails with the code UNAVAILABLE.
+ *
+ * @throws any other error, or the last error after the timeout
+ */
 export async function waitForService<Result>(
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
   work: () => Promise<Result>,

@@ -1,5 +1,6 @@
 #!/usr/bin/env node
-// The entry of the installed command: plain JavaScript, so that Node's cache of compiled code is on before the first TypeScript file is read.
+// Entry point of the installed CLI. It is plain JavaScript so that it can enable Node's compile cache before
+// the first TypeScript file loads.
 import { enableCompileCache } from 'node:module';
 
 enableCompileCache();

@@ -1,4 +1,5 @@
-// `moldau adopt` and `moldau dump-log` as processes on a real disk: what they print, and how they end.
+// Runs `moldau adopt` and `moldau dump-log` as processes on a real disk and checks their output and exit
+// codes.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';

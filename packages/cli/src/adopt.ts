@@ -1,7 +1,8 @@
-// `moldau adopt`: copies the topics of a stopped Kafka node into a data folder. The work is in the broker's adopt/; here are the options, the progress
-// and the summary.
+// `moldau adopt`: copies the topics of a stopped Kafka node into a data directory. This file has the options,
+// the progress line and the summary; the storage tools do the copying.
 //
-// Exit codes: 0 adopted (or, with --dry-run, could be), 1 refused or failed with nothing adopted, 2 wrong arguments.
+// Exit codes: 0 success (including a successful --dry-run), 1 failure with nothing adopted, 2 invalid
+// arguments.
 import { resolve } from 'node:path';
 import type { AdoptProgress, AdoptReport } from '@moldau/broker/adopt/adopt.ts';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
@@ -12,7 +13,7 @@ import { bytesText } from './output/number-text.ts';
 import { renderTable } from './output/table.ts';
 
 const DEFAULT_DATA = './data';
-/** Between two lines of progress, in ms. */
+/** Minimum interval between progress updates, in ms. */
 const PROGRESS_MS = 100;
 
 interface AdoptCommandOptions {
@@ -117,7 +118,7 @@ function reportText(report: AdoptReport, data: string, dryRun: boolean): string 
   return `${table}${groups}${notices}${end}`;
 }
 
-/** One line on a terminal that is written over; nothing anywhere else. */
+/** A progress line that is redrawn in place. Prints nothing unless stderr is a terminal. */
 class ProgressLine {
   #shownAt = 0;
   #shown = false;

@@ -1,4 +1,5 @@
-// Every command of `moldau`: its name, one line about it, and where its code lies.
+// The table of all `moldau` commands. Each entry has a one-line summary and a function that loads the command
+// lazily.
 
 import type { CommandTable } from './command/program.ts';
 

@@ -1,6 +1,6 @@
-// `moldau dump-log`: prints files of a log, Kafka's or ours. The broker may run: files are only read.
+// `moldau dump-log`: prints Kafka or Moldau log files. It only reads, so the broker may be running.
 //
-// Exit codes: 0 all could be read, 1 something is damaged or cannot be read, 2 wrong arguments.
+// Exit codes: 0 all files are readable, 1 a file is corrupt or unreadable, 2 invalid arguments.
 import { resolve } from 'node:path';
 import { DUMPED_NAMES } from '@moldau/broker/dump/dumped-names.ts';
 import type { DumpRow } from '@moldau/broker/dump/dump-row.ts';
@@ -9,7 +9,7 @@ import { DiskError } from '@moldau/runtime';
 import { NodeDisk } from '@moldau/runtime/node/node-disk.ts';
 import { Option, type Command } from 'commander';
 
-/** So much text is gathered before it is written. */
+/** Output is buffered up to this many characters before it is written. */
 const CHUNK_CHARACTERS = 64 * 1024;
 
 interface DumpLogOptions {
@@ -96,7 +96,7 @@ function decoderOf(options: DumpLogOptions): RecordDecoder | undefined {
   return options.plain === true ? 'none' : undefined;
 }
 
-/** Rows to stdout, as fast as its reader takes them and no faster. */
+/** Writes rows to stdout with backpressure. */
 class Output {
   readonly #format: (row: DumpRow) => string;
   #text = '';
@@ -104,7 +104,7 @@ class Output {
   constructor(format: (row: DumpRow) => string) {
     this.#format = format;
     process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-      // Whoever read has seen enough (head, less).
+      // The reader (head, less) closed the pipe.
       if (error.code !== 'EPIPE') throw error;
       process.exit();
     });

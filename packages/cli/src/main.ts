@@ -1,6 +1,7 @@
-// The `moldau` command. Only what is asked for is loaded: the argument parser first, then the code of the one subcommand.
+// The `moldau` CLI. It loads the argument parser first, then only the code of the requested subcommand.
 //
-// Must stay true: this file runs in any Node that knows modules, so that an old one is told what is missing.
+// Invariant: this file runs on any Node.js version with ES modules, so that an old version gets a clear
+// error.
 import * as nodeModule from 'node:module';
 
 const NODE_NEEDED = 24;
@@ -12,10 +13,11 @@ if (Number.parseInt(process.versions.node, 10) < NODE_NEEDED) {
   process.exit(2);
 }
 
-// Where it is switched off by the environment this does nothing.
+// Does nothing if the environment disables the compile cache.
 nodeModule.enableCompileCache();
 
-// The files of the installed command lie beside this one. Node would ask the disk several times for each, which is a tenth of the time of a start.
+// The installed CLI's modules are in the same directory as this file. Resolving them directly avoids several
+// file system calls per module, which is about 10% of the startup time.
 const folder = new URL('.', import.meta.url).href;
 nodeModule.registerHooks({
   resolve: (specifier, context, next) =>
@@ -24,7 +26,7 @@ nodeModule.registerHooks({
       : next(specifier, context),
 });
 
-// Whoever reads our output may have seen enough (head, less): that is no error.
+// EPIPE is not an error: the reader (head, less) closed the pipe.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code !== 'EPIPE') throw error;
   process.exit();

@@ -1,4 +1,4 @@
-// `moldau migrate` as a process: what it takes for a place.
+// Runs `moldau migrate` as a process to test how it parses locations.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';

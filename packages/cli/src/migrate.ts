@@ -1,5 +1,5 @@
-// `moldau migrate`: all of a data folder becomes a cluster's, or the other way round. The work is in the broker's migrate/; here are the options, the
-// progress and the summary.
+// `moldau migrate`: copies all data from a data directory to a cluster, or the reverse. This file has the
+// options, the progress display and the summary; the storage tools do the copying.
 import { resolve } from 'node:path';
 import { Option, type Command } from 'commander';
 import type { MigrateProgress, MigrateReport, Place } from '@moldau/broker/migrate/migrate.ts';
@@ -15,7 +15,7 @@ import type { Terminal } from './output/terminal.ts';
 
 const POSTGRES = /^postgres(?:ql)?:\/\//;
 const ANY_URL = /^[\w+:-]+:\/\//;
-/** Files that the logs of a folder may have open. */
+/** Maximum number of open log files for a data directory. */
 const MAX_OPEN_FILES = 500;
 
 interface MigrateCommandOptions {
@@ -71,7 +71,7 @@ async function placeOf(
     const { openClusterPlace } = await import('@moldau/broker/migrate/cluster-place.ts');
     return () => openClusterPlace({ ...common, postgres: place, bucket, endpoint: s3Endpoint });
   }
-  // It would become a folder, with the password in its name.
+  // Otherwise the URL would become a directory name, password included.
   if (ANY_URL.test(place))
     throw usageFailure(
       'One of the places is an address, but neither a folder nor a PostgreSQL.',

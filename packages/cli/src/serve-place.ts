@@ -1,4 +1,4 @@
-// `moldau serve` among others: how it is reached, and the cluster that it is part of.
+// The `moldau serve` options for the advertised address, the rack and cluster mode.
 import type { OpenStorage } from '@moldau/broker/storage.ts';
 import type { Address } from '@moldau/runtime';
 import { InvalidArgumentError, Option, type Command } from 'commander';
@@ -56,11 +56,11 @@ function parseLease(text: string): number {
   return lease;
 }
 
-/** What the flags say in the words of the settings. */
+/** Converts --advertise and --rack to `key=value` broker configs. */
 export function settingsOfPlace({ advertise, rack, secure }: PlaceOptions): string[] {
   const host = advertise?.host.includes(':') ? `[${advertise.host}]` : advertise?.host;
   return [
-    // A secured listener has another name, and is advertised by that (secure-serving.ts).
+    // A secured listener has a different name, so secure-serving.ts advertises it.
     ...(advertise === undefined || secure === true
       ? []
       : [`advertised.listeners=PLAINTEXT://${host}:${advertise.port}`]),
@@ -68,7 +68,7 @@ export function settingsOfPlace({ advertise, rack, secure }: PlaceOptions): stri
   ];
 }
 
-/** The engine that was asked for; undefined: the data folder. */
+/** Returns the cluster storage engine if --cluster is set, or undefined for the local engine. */
 export async function openStorageOf(options: PlaceOptions): Promise<OpenStorage | undefined> {
   const { cluster, bucket, s3Endpoint, lease, readOnly } = options;
   if (cluster === undefined) {

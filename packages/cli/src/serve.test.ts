@@ -1,4 +1,4 @@
-// `moldau serve` as a process.
+// Runs `moldau serve` as a process.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,6 +1,6 @@
 // `moldau serve`: runs the broker in the foreground until SIGTERM or SIGINT.
 //
-// Exit codes: 0 stopped in order, 1 could not start or had to stop, 2 wrong arguments or settings.
+// Exit codes: 0 clean shutdown, 1 startup failure or fatal error, 2 invalid arguments or configs.
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
@@ -23,11 +23,14 @@ import { addPlaceOptions, openStorageOf, settingsOfPlace, type PlaceOptions } fr
 import { parseAddress } from './values/address.ts';
 import { gather } from './values/count.ts';
 
-/** How long a clean stop may take before the process ends anyway, in ms. What was acknowledged is durable by then. */
+/**
+ * The process exits after this many ms even if shutdown has not finished. Acknowledged data is already
+ * durable.
+ */
 const STOP_LIMIT_MS = 5000;
-/** When a broker that nobody uses has done what it put off until after its start, in ms. */
+/** By this many ms after startup, an idle broker has finished its deferred startup work. */
 const SETTLED_AFTER_MS = 10_000;
-/** Of the event loop's time. */
+/** The broker is idle if its event loop utilization is below this fraction. */
 const IDLE_BELOW = 0.05;
 const MAX_BROKERS = 100;
 const DEFAULT_ADDRESS: Address = { host: '127.0.0.1', port: 9092 };
@@ -85,7 +88,8 @@ function parseBrokers(text: string): number {
 }
 
 async function serve(options: ServeOptions): Promise<void> {
-  // A start that waits for PostgreSQL or the store has nothing but a timer meanwhile. Whatever ends a broker ends the process.
+  // While startup waits for PostgreSQL or object storage, only a timer keeps the process alive. Every
+  // shutdown path exits the process explicitly.
   const clock = new NodeClock({ holdsProcess: true });
   const logger = createLogger(options.logLevel, process.stderr.isTTY, clock);
   const given = readSettings(options, logger);
@@ -138,7 +142,7 @@ async function serve(options: ServeOptions): Promise<void> {
   announce(running, options, place, logger);
 }
 
-/** Undefined: it cannot be, and it has been said why. */
+/** Prepares --secure mode. Prints the reason and returns undefined if the configs conflict with it. */
 async function secure(
   options: ServeOptions,
   place: Place,
@@ -154,8 +158,9 @@ async function secure(
 }
 
 /**
- * The settings of file and command line, or undefined when they are not valid: every problem has been said then.
- * @param weaker `key=value` each, where neither file nor command line says otherwise
+ * Reads the configs from the file and the command line. Prints every validation error and returns undefined
+ * if there are any.
+ * @param defaults `key=value` entries that the file and the command line override
  */
 function readSettings(
   options: ServeOptions,
@@ -184,7 +189,7 @@ interface Place {
   readonly data: string;
 }
 
-/** Flags come before settings, settings before defaults. */
+/** Flags override configs, and configs override defaults. */
 function placeOf(options: ServeOptions, settings: BrokerSettings): Place {
   const address = settings.listeners[0]?.address;
   const configured =
@@ -203,7 +208,7 @@ function reasonOf(error: NodeJS.ErrnoException): string {
   return error.message;
 }
 
-/** The READY line is for programs; where to connect and where the data is, for people and logs. */
+/** Logs the addresses and the data directory, and prints the READY line for scripts. */
 function announce(running: RunningBrokers, options: ServeOptions, place: Place, logger: Logger): void {
   const addresses = running.addresses
     .map(({ host, port }) => (host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`))
@@ -217,14 +222,14 @@ function announce(running: RunningBrokers, options: ServeOptions, place: Place, 
     },
     'ready: connect any Kafka client to bootstrapServers',
   );
-  // Whoever waited for the line may be gone after it; the broker goes on without a reader.
+  // The parent may close stdout after reading the line. The broker must keep running.
   process.stdout.on('error', () => {});
   process.stdout.write(`READY ${addresses}\n`);
 }
 
 /**
- * V8 gives memory back when it collects, and an idle broker gives it no reason to: what loading the program left would stay. A busy one does
- * it by itself.
+ * Runs one garbage collection if the broker is idle after startup. V8 releases memory only when it collects,
+ * so an idle broker would otherwise keep the garbage from loading. A busy broker collects on its own.
  */
 function collectAfterStart(): void {
   const start = performance.eventLoopUtilization();
@@ -232,7 +237,7 @@ function collectAfterStart(): void {
     if (performance.eventLoopUtilization(start).utilization > IDLE_BELOW) return;
     setFlagsFromString('--expose-gc');
     const collect = runInNewContext('gc') as (how: object) => Promise<void>;
-    // Only this kind also gives back the room for young objects, and code that ran once.
+    // Only a last-resort collection also shrinks the young generation and drops code that ran once.
     void collect({ type: 'major', execution: 'async', flavor: 'last-resort' });
   }, SETTLED_AFTER_MS).unref();
 }
@@ -259,6 +264,6 @@ function stopOnSignal(running: RunningBrokers, logger: Logger): void {
   };
   process.on('SIGTERM', stop);
   process.on('SIGINT', stop);
-  // A Node program that runs a broker for itself, with a channel to it, has ended, however it ended.
+  // The parent Node.js process that started this broker with an IPC channel has exited.
   process.once('disconnect', () => stop('SIGTERM'));
 }

@@ -1,4 +1,4 @@
-// The version of the command, as its package says it.
+// The CLI version, read from package.json.
 
 import { readFileSync } from 'node:fs';
 

@@ -1,5 +1,6 @@
-// What a program has begun with a client and then let go of, as `for await (const … of kafka.consumer(…))` with a `break` does, is closed with the client all the same:
-// the garbage collector must not take it away before.
+// Tests that closing the client also closes producers and consumers that the application no longer
+// references, for example after a `break` in `for await (const … of kafka.consumer(…))`. They must not be
+// garbage collected first.
 
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
@@ -15,7 +16,7 @@ import type { World } from './testing/scripted-broker.ts';
 setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
 
-/** What was made in the turn that is going on is not collected before it has ended. */
+/** Waits first, because a WeakRef target cannot be collected in the tick that created it. */
 async function collectLater(world: World): Promise<void> {
   await world.sleep(10);
   collect();

@@ -1,20 +1,25 @@
-// What a member of a consumer group commits, and who it is when it does: shared by consumers, and by producers that commit positions in transactions.
+// Offset and group membership types, shared by consumers and by producers that commit offsets in a
+// transaction.
 
 import type { TopicPartition } from './record.ts';
 
-/** A committed position. */
+/** An offset to commit for one partition. */
 export interface OffsetToCommit extends TopicPartition {
-  /** The next record to read. */
+  /** Offset of the next record to read. */
   readonly offset: number;
-  /** Of the last record read; -1 when not known. */
+  /** Leader epoch of the last record read, or -1 if unknown. */
   readonly leaderEpoch: number;
   readonly metadata?: string;
 }
 
-/** The member as transactions and fencing need it. */
+/**
+ * Identifies a group member, so that the coordinator can fence stale transactional offset commits (KIP-447).
+ */
 export interface GroupMetadata {
   readonly groupId: string;
-  /** Generation of the classic protocol, or member epoch of KIP-848. -1: not a member. */
+  /**
+   * The generation (classic protocol) or member epoch (KIP-848). -1 if the consumer is not a group member.
+   */
   readonly generationId: number;
   readonly memberId: string;
   readonly groupInstanceId: string | null;

@@ -1,7 +1,11 @@
-// One cluster as an application sees it: where producers, consumers and the admin come from, and what is the matter with the connection.
+// The client object: creates producers, consumers and the admin client for one cluster, and reports
+// connection status.
 //
-// Must stay true: whatever was made here is closed by `close` before its connections are: first consumers, after handlers in work have ended and what is
-// done was committed; then producers, with which those handlers send, after having sent what they took. No connection, timer or member is left behind.
+// Invariants:
+// - `close()` closes everything that this client created before it closes the connections.
+// - Consumers close first, after running handlers have finished and their offsets are committed. Producers
+//   close second, after a flush, because those handlers may still send.
+// - No connection, timer or group member remains after `close()`.
 
 import { type Admin, createAdmin } from './admin/admin.ts';
 import { waitAtMost, type CloseOptions } from './cluster/close-options.ts';
@@ -33,10 +37,13 @@ import {
   type TransactionalProducerOptions,
 } from './producer/transaction/transactional-producer.ts';
 
-/** How to reach a cluster. All times are in ms. */
+/** Options for `connect()`. All durations are in milliseconds. */
 export type ConnectOptions = ClusterOptions;
 
-/** Where what was processed exactly once is written: a producer, or the transactional id of one that is made and closed for it. */
+/**
+ * Options for `kafka.exactlyOnce()`. Pass either a transactional `producer` or a `transactionalId`. With an
+ * id, the call creates its own producer and closes it at the end.
+ */
 export type ExactlyOnceRun = Omit<ExactlyOnceOptions, 'producer'> &
   (
     | { readonly producer: ExactlyOnceOptions['producer']; readonly transactionalId?: undefined }
@@ -47,52 +54,68 @@ interface Closable {
   close(options?: CloseOptions): Promise<unknown>;
 }
 
-/** What consumers may take of the time to close: the rest is for what their handlers sent last. */
+/** Fraction of the close timeout that consumers may use. The rest is reserved for flushing producers. */
 const OF_CONSUMERS = 7 / 8;
 
 export class Kafka {
   readonly #cluster: OpenCluster;
-  /** What was made here and may still be open. What does anything is held by `cluster.closed` until it is closed; what nobody holds any more drops out. */
+  /**
+   * Producers and consumers created by this client. References are weak, so unused ones can be collected.
+   * Active ones stay reachable through their listener on `cluster.closed`.
+   */
   readonly #made = new Map<WeakRef<Closable>, 'reads' | 'sends'>();
   readonly #gone = new FinalizationRegistry<WeakRef<Closable>>((reference) => this.#made.delete(reference));
   #deadLetters: Producer | undefined;
   #admin: Admin | undefined;
   #closing: Promise<void> | undefined;
-  /** Somebody has been told how closing ends. */
+  /** True once a `close()` caller has received the close result. */
   #told = false;
 
-  /** Use `connect`. */
+  /** Use `connect()` instead of calling this constructor. */
   constructor(cluster: OpenCluster) {
     this.#cluster = cluster;
   }
 
-  /** What lies below, for those who build clients of their own: requests to brokers, metadata. Not stable between minor versions. */
+  /**
+   * Low-level access to broker requests and metadata, for building custom clients. May change between minor
+   * versions.
+   */
   get cluster(): OpenCluster {
     return this.#cluster;
   }
 
-  /** Topics, groups, settings and all else that is administered. */
+  /** The admin client, for topics, groups, configs, ACLs and more. */
   get admin(): Admin {
     this.#admin ??= createAdmin(this.#cluster);
     return this.#admin;
   }
 
-  /** Connections, brokers and metadata at this moment, without asking anybody. */
+  /** A snapshot of the connections, brokers and metadata. Sends no request. */
   get status(): ClusterStatus {
     return this.#cluster.status();
   }
 
   /**
-   * Whether a broker answers now, for readiness probes. Tells why not rather than throwing; `timeout` in ms.
-   * @throws KafkaError ABORTED
+   * Checks whether a broker responds, for use in readiness probes. A failure is returned in the result, not
+   * thrown. `timeout` is in milliseconds and defaults to `requestTimeout`.
+   *
+   * @throws KafkaError ABORTED if `signal` is aborted
    */
   health(options: { readonly signal?: AbortSignal; readonly timeout?: number } = {}): Promise<ClusterHealth> {
     return this.#cluster.health(options);
   }
 
-  /** A producer whose records go out in transactions only. @throws KafkaError INVALID_ARGUMENT */
+  /**
+   * Creates a transactional producer (KIP-98). It can send records only inside `transaction()`.
+   *
+   * @throws KafkaError INVALID_ARGUMENT if an option is invalid
+   */
   producer(options: TransactionalProducerOptions): TransactionalProducer;
-  /** A producer: acks=all and idempotent unless told otherwise. @throws KafkaError INVALID_ARGUMENT */
+  /**
+   * Creates a producer. By default it is idempotent and uses acks=all.
+   *
+   * @throws KafkaError INVALID_ARGUMENT if an option is invalid
+   */
   producer(options?: ProducerOptions & { readonly transactionalId?: undefined }): Producer;
   producer(options: ProducerOptions | TransactionalProducerOptions = {}): Producer | TransactionalProducer {
     return this.#keep<Producer | TransactionalProducer>(
@@ -104,12 +127,12 @@ export class Kafka {
   }
 
   /**
-   * A consumer of topics, as a member of a group, or of named partitions. It joins when it is first read from.
-   *
+   * Creates a consumer that either subscribes to topics as a group member or reads manually assigned
+   * partitions. It joins the group on the first read.
    *     const consumer = kafka.consumer({ group: 'billing', topics: [orders, payments], from: 'earliest' });
    *     for await (const record of consumer) if (record.topic === 'orders') bill(record.value);
    *
-   * @throws KafkaError INVALID_ARGUMENT
+   * @throws KafkaError INVALID_ARGUMENT if an option is invalid
    */
   consumer<const T extends Subscribed>(options: ConsumerOptions<T>): Consumer<RecordsOf<T>> {
     return this.#keep(
@@ -122,16 +145,22 @@ export class Kafka {
   }
 
   /**
-   * A member of a share group (KIP-932, Kafka 4.2 and later): records are handed out one by one and acknowledged one by one, to as many members as there
-   * are, whatever the number of partitions. @throws KafkaError INVALID_ARGUMENT; when read from UNSUPPORTED_BY_BROKER
+   * Creates a share consumer (KIP-932, Kafka 4.2 or later). Records are delivered and acknowledged
+   * individually, so a share group can have more members than partitions.
+   *
+   * @throws KafkaError INVALID_ARGUMENT if an option is invalid. Reading throws UNSUPPORTED_BY_BROKER if the
+   *   cluster has no share groups.
    */
   shareConsumer<const T extends AnyTopic | string>(options: ShareConsumerOptions<T>): ShareConsumer<T> {
     return this.#keep('reads', createShareConsumer(this.#cluster, options));
   }
 
   /**
-   * Consume, transform, produce: what the handler sends with `tx`, and that its records were read, is one transaction. Runs until `signal`.
-   * @throws the handler's own error after its last attempt; KafkaError when it cannot go on (PRODUCER_FENCED)
+   * Runs a consume-transform-produce loop until `signal` is aborted. The records that the handler sends
+   * through `tx` and the consumed offsets are committed in one transaction.
+   *
+   * @throws the handler's error after its last attempt, or a KafkaError for a fatal error such as
+   *   PRODUCER_FENCED
    */
   async exactlyOnce<R extends ConsumerRecord>(
     consumer: ExactlyOnceConsumer<R>,
@@ -146,10 +175,15 @@ export class Kafka {
   }
 
   /**
-   * Closes everything that was made with this client, then its connections: within `timeout` ms, whatever brokers and handlers do. Harmless when called again.
-   * Called by a handler of `run` or `exactlyOnce` it begins to close and returns; the rest follows when handlers have ended.
-   * @throws KafkaError when something could not be done in time: UnacknowledgedRecords, or TIMED_OUT of the last commit. Everything is closed all the same.
-   *   The first who calls is told, so that `await using` does not throw it again
+   * Closes all producers and consumers of this client, then its connections. Finishes within `timeout` ms
+   * even if brokers or handlers hang. Safe to call more than once.
+   *
+   * When called from a `run()` or `exactlyOnce()` handler, it starts the shutdown and returns immediately.
+   * The shutdown continues after the handlers finish.
+   *
+   * @throws KafkaError UnacknowledgedRecords if records were not delivered in time, or TIMED_OUT if the final
+   *   commit did not finish. The client is closed regardless. Only the first caller gets the error, so `await
+   *   using` does not throw it again.
    */
   close(options: CloseOptions = {}): Promise<void> {
     const closing = this.#beginClose(options.timeout);
@@ -166,7 +200,10 @@ export class Kafka {
     return this.close();
   }
 
-  /** Closes when `signal` is aborted; `connect` takes one. What goes wrong is told to whoever calls `close`. */
+  /**
+   * Closes the client when `signal` is aborted, like the `signal` option of `connect()`. Errors are thrown by
+   * the next call to `close()`.
+   */
   closeWith(signal: AbortSignal): void {
     const close = (): void => void this.#beginClose().catch(() => {});
     if (signal.aborted) return close();
@@ -184,7 +221,7 @@ export class Kafka {
     const { clock } = this.#cluster;
     const end = clock.monotonic() + timeout;
     const failures: unknown[] = [];
-    // A handler that finds its producer closed would fail its record.
+    // Close consumers first. A handler would fail its record if its producer were already closed.
     await this.#closeAll('reads', timeout * OF_CONSUMERS, failures);
     await this.#closeAll('sends', end - clock.monotonic(), failures);
     await this.#cluster.close();
@@ -192,7 +229,7 @@ export class Kafka {
       throw failures.find((error) => error instanceof UnacknowledgedRecords) ?? failures[0];
   }
 
-  /** Whoever fails, or was being closed already and takes longer, does not keep the others open. */
+  /** Closes all clients of one kind concurrently. A failure or a slow close does not block the others. */
   #closeAll(kind: 'reads' | 'sends', timeout: number, failures: unknown[]): Promise<void> {
     const ofKind = [...this.#made].filter(([, each]) => each === kind);
     const closed = ofKind.map(async ([one]) => {

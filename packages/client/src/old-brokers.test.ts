@@ -1,5 +1,5 @@
-// The whole client against brokers that speak only what Kafka 2.1, 2.8 and 3.9 speak: requests in their versions, and other ways where they have not
-// the way of today.
+// Tests the whole client against brokers limited to the API versions of Kafka 2.1, 2.8 and 3.9, including the
+// fallbacks for features that they lack.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -92,17 +92,17 @@ import { inEachWorld, type SeenRequest } from './testing/scripted-broker.ts';
 import { KAFKA_2_1, KAFKA_2_8, KAFKA_3_9, type Release } from './testing/kafka-releases.ts';
 import { ScriptedCluster, type ScriptedPartition } from './testing/scripted-cluster.ts';
 
-/** JoinGroup of this version and later gives an id first (KIP-394). */
+/** First JoinGroup version that returns MEMBER_ID_REQUIRED (KIP-394). */
 const ID_FIRST = 4;
-/** OffsetFetch of this version and later asks about many groups (KIP-709). */
+/** First OffsetFetch version that accepts multiple groups (KIP-709). */
 const GROUPS_TOGETHER = 8;
-/** Fetch of this version and later names topics by their ids (KIP-516). */
+/** First Fetch version that identifies topics by id (KIP-516). */
 const FETCH_BY_ID = 13;
-/** LeaveGroup of this version and later is about many members (KIP-345). */
+/** First LeaveGroup version that accepts multiple members (KIP-345). */
 const MANY_LEAVE = 3;
-/** InitProducerId of this version and later gives an id its next epoch (KIP-360). */
+/** First InitProducerId version that can bump the epoch (KIP-360). */
 const NEXT_EPOCH = 3;
-/** CreateTopics of this version and later fills in what a topic does not say (KIP-464). */
+/** First CreateTopics version that applies broker defaults (KIP-464). */
 const BROKER_DEFAULTS = 4;
 
 class Story {
@@ -252,7 +252,7 @@ class Story {
       );
   }
 
-  /** No request was in a version that this release does not have. */
+  /** Asserts that every request used a version that this release supports. */
   check(): void {
     for (const { seen } of this.cluster.brokers)
       for (const { api, version } of seen) {
@@ -336,7 +336,7 @@ for (const [name, release] of [
         .asked('InitProducerId')
         .map(({ message }) => (message as InitProducerIdRequest).producerId);
       assert.equal(first, -1);
-      // Before brokers could give the next epoch to an id it is asked for as by who begins anew.
+      // Brokers without KIP-360 cannot bump the epoch, so the producer initializes from scratch.
       assert.equal(second === -1, release[22]! < NEXT_EPOCH);
     });
 
@@ -385,7 +385,8 @@ for (const [name, release] of [
         [[1, 'b1']],
       );
       if (release[44] !== undefined) return;
-      // Whole settings are sent where single ones cannot be: what is not changed stays.
+      // Without IncrementalAlterConfigs the client sends all configs, so that unchanged ones keep their
+      // values.
       configs.set('cleanup.policy', 'compact');
       await kafka.admin.configs.alter([{ type: 'topic', name: 't', set: { 'retention.ms': '5' } }]);
       const [asked] = cluster.asked('AlterConfigs');

@@ -1,68 +1,79 @@
-// Records as the caller sees them: those to be sent and those that were read.
+// Public types for records, partitions and committed offsets.
 
 import type { AnyTopic, Topic } from './topic.ts';
 
-/** A header of a record. The same name may come more than once; their order is kept. */
+/** The value of a record header. A header name may occur more than once, and header order is preserved. */
 export type HeaderValue = Uint8Array | string | null;
 
 /**
- * Headers to send: an object, or pairs where a name is repeated or the order matters: an array of them, a Map, or the headers of a record that was
- * read. Strings are sent as UTF-8.
+ * Headers of a record to send. Pass an object, or name/value pairs if names repeat or order matters. Pairs
+ * can be an array, a Map or the headers of a consumed record. Strings are encoded as UTF-8.
  */
 export type HeadersToSend =
   | Readonly<Record<string, HeaderValue | readonly HeaderValue[]>>
   | Iterable<readonly [name: string, value: HeaderValue]>;
 
-/** Headers as read. */
+/** Headers of a consumed record. */
 export interface Headers extends Iterable<readonly [name: string, value: Uint8Array | null]> {
   readonly size: number;
-  /** The last header of that name, as Kafka's `lastHeader`; undefined when there is none. */
+  /**
+   * Returns the value of the last header with this name, like Kafka's `lastHeader()`. Returns undefined if
+   * there is no such header.
+   */
   get(name: string): Uint8Array | null | undefined;
-  /** The same as text; undefined when there is none or it is null. */
+  /** Like `get()`, but decodes the value as UTF-8. Returns undefined if the header is missing or null. */
   text(name: string): string | undefined;
   getAll(name: string): readonly (Uint8Array | null)[];
   has(name: string): boolean;
 }
 
-/** A record to send to a topic with keys `K` and values `V`. `key` may be left out where null (or undefined) is a key. */
+/** A record to send, with key type `K` and value type `V`. `key` is optional if `K` includes null. */
 export type RecordToSend<K, V> = {
   readonly value: V;
   readonly headers?: HeadersToSend;
-  /** Default: chosen by the producer's partitioner. */
+  /** The target partition. By default the producer's partitioner chooses it. */
   readonly partition?: number;
-  /** ms since 1970, or a Date. Default: now. */
+  /** A Date, or milliseconds since the Unix epoch. Default: the current time. */
   readonly timestamp?: number | Date;
 } & (null extends K ? { readonly key?: K } : { readonly key: K });
 
-/** What may be sent to a topic. */
+/** The type of the records that can be sent to topic `T`. */
 export type RecordFor<T extends AnyTopic> =
   T extends Topic<string, infer K, infer V> ? RecordToSend<K, V> : never;
 
-/** Where a record was stored. */
+/** The location of an acknowledged record, like Kafka's `RecordMetadata`. */
 export interface StoredRecord {
   readonly topic: string;
   readonly partition: number;
-  /** -1 where the broker does not say: with `acks: 0`, and of some records that were stored just before it crashed. */
+  /**
+   * The record's offset. It is -1 with `acks: 0`, and for some records written just before a broker crash.
+   */
   readonly offset: number;
-  /** ms since 1970: the record's own, or the broker's on a topic with LogAppendTime. */
+  /**
+   * Milliseconds since the Unix epoch: the record's timestamp, or the broker's if the topic uses
+   * LogAppendTime.
+   */
   readonly timestamp: number;
 }
 
-/** A record as it was read. */
+/** A consumed record. */
 export interface ConsumerRecord<Name extends string = string, K = unknown, V = unknown> {
   readonly topic: Name;
   readonly partition: number;
   readonly offset: number;
-  /** ms since 1970; -1 for none. */
+  /** Milliseconds since the Unix epoch, or -1 if the record has no timestamp. */
   readonly timestamp: number;
   readonly key: K;
   readonly value: V;
   readonly headers: Headers;
-  /** -1 where the broker does not know. */
+  /** Leader epoch of the record's batch, or -1 if unknown. */
   readonly leaderEpoch: number;
 }
 
-/** The records of one or several topics, as a union that `record.topic` tells apart. */
+/**
+ * The type of the records consumed from `T`. For several topics it is a union discriminated by
+ * `record.topic`.
+ */
 export type RecordOf<T extends AnyTopic> =
   T extends Topic<infer Name, infer K, infer V> ? ConsumerRecord<Name, K, V> : never;
 

@@ -1,4 +1,4 @@
-// What the compiler must say about typed topics: each line here fails `tsc` when the types change. The few run-time checks are of `topic` itself.
+// Type-level tests of typed topics. Most assertions are checked by `tsc`, not at run time.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -18,7 +18,7 @@ interface Order {
   readonly total: number;
 }
 
-/** Compiles only when both are the same type. */
+/** Compiles only if A and B are the same type. */
 function same<A, B>(..._proof: Same<A, B> extends true ? [] : [never]): void {}
 /* oxlint-disable typescript/no-unnecessary-type-parameters -- the one way to compare types exactly */
 type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;

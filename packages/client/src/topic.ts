@@ -1,37 +1,37 @@
-// A topic with the types of its records: one object that producers and consumers share, so that both agree.
+// Typed topic definitions. Producers and consumers share one definition, so they agree on key and value
+// types.
 
 import { bytes } from './serde/bytes.ts';
 import { nullable } from './serde/nullable.ts';
 import type { Serde } from './serde/serde.ts';
 
-/** A topic's name and how its records' keys and values are written. */
+/** A topic name with the serdes for its keys and values. */
 export interface Topic<Name extends string = string, K = unknown, V = unknown> {
   readonly name: Name;
   readonly key: Serde<K>;
   readonly value: Serde<V>;
 }
 
-/** Any topic, whatever its types. */
+/** A topic with any key and value types. */
 // oxlint-disable-next-line typescript/no-explicit-any -- a Serde is both producer and consumer of its type: only `any` covers all.
 export type AnyTopic = Topic<string, any, any>;
 
-/** Keys and values as they are on the wire. */
+/** A topic whose keys and values are raw bytes. */
 export type RawTopic<Name extends string = string> = Topic<Name, Uint8Array | null, Uint8Array | null>;
 
 export interface TopicSerdes<K, V> {
-  /** Default: bytes, or null where a record has no key. */
+  /** Serde for keys. Default: raw bytes, with null for a missing key. */
   readonly key?: Serde<K>;
-  /** Default: bytes, or null for a tombstone. */
+  /** Serde for values. Default: raw bytes, with null for a tombstone. */
   readonly value?: Serde<V>;
 }
 
 /**
- * Describes a topic's records.
- *
+ * Defines a typed topic. It does not create the topic on the broker.
  *     const orders = topic('orders', { key: string(), value: json<Order>() });
  *
- * A null value (a tombstone, on a compacted topic) is part of the type only with `tombstones: true`; a topic without it refuses to
- * send one, and reading one is a DESERIALIZATION_FAILED. A key that may be missing is `nullable(string())`.
+ * Set `tombstones: true` to allow null values. Without it, sending null fails, and reading null throws
+ * DESERIALIZATION_FAILED. For an optional key, use `nullable(string())`.
  */
 export function topic<const Name extends string, K = Uint8Array | null, V = Uint8Array | null>(
   name: Name,

@@ -36,7 +36,7 @@ export function limitConnections(server: Server, maxConnections: number): void {
       if (waiting !== undefined)
         victim = { address, port: waiting[0], socket: waiting[1].socket, held: connections.size };
     }
-    // The connection that was just accepted is waiting, so there is always one.
+    // The connection that was just accepted is waiting, so there is always a victim.
     remove(victim!.address, victim!.port, victim!.socket);
     victim!.socket.destroy();
   };
@@ -59,7 +59,7 @@ export function limitConnections(server: Server, maxConnections: number): void {
     const connection = byAddress.get(remoteAddress)?.get(remotePort);
     if (connection === undefined) return;
     connection.request = request;
-    // 'prefinish' is emitted by end(). 'finish' would never come for a client that does not read the response.
+    // end() emits 'prefinish'. 'finish' is never emitted if the client does not read the response.
     response.once('prefinish', () => {
       if (connection.request === request) connection.request = undefined;
     });

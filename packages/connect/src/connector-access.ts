@@ -23,11 +23,11 @@ import {
 import { type GivenSettings, SettingsError } from './settings/check-settings.ts';
 import type { Settings, SettingsOf } from './settings/setting.ts';
 
-/** What the connectors of a worker may use. Each list is empty by default. */
+/** The resources that the connectors of a worker may use. Each list is empty by default. */
 export interface Allowlists {
   /** Directories and files that connectors may read or write, for example with `files`, `lines` and `tail`. */
   readonly paths?: readonly string[];
-  /** Regular expressions for the whole names of the variables that `${env:NAME}` may read. */
+  /** Regular expressions for the variables that `${env:NAME}` may read. Each must match the entire name. */
   readonly env?: readonly string[];
   /** Directories and files that `${file:...}` and `${directory:...}` may read. */
   readonly secretPaths?: readonly string[];
@@ -35,7 +35,7 @@ export interface Allowlists {
 
 export interface ConnectorAccess {
   readonly providers: ConfigProviders;
-  /** Undefined allows every path. */
+  /** The local paths that connectors may use. Undefined allows every path. */
   readonly allowedPaths: readonly string[] | undefined;
   /** Files that no sink may overwrite. */
   readonly protectedPaths: readonly string[];
@@ -43,7 +43,7 @@ export interface ConnectorAccess {
   readonly hidesResolvedValues: boolean;
 }
 
-/** Access for a config that the operator of this process wrote. */
+/** Returns unrestricted access, for a config that the operator of this process wrote. */
 export function trustedAccess(
   environment: Environment,
   protectedPaths: readonly string[] = [],
@@ -57,8 +57,9 @@ export function trustedAccess(
 }
 
 /**
- * Access for configs that arrive over REST.
- * @throws SettingsError if a pattern is invalid, or if an allowed path exposes a secret or a protected path
+ * Returns restricted access, for configs that arrive over REST.
+ *
+ * @throws ConfigError if a pattern is invalid, or if an allowed path exposes a secret or a protected path
  */
 export function workerAccess(
   environment: Environment,

@@ -1,23 +1,24 @@
-// What a connector is: `defineSink` and `defineSource` make one, with settings that are checked and typed.
+// The connector SDK. `defineSink` and `defineSource` create a connector with a validated, typed config.
 //
 //     export default defineSink({
 //       name: 'slack',
 //       doc: 'posts records to a Slack channel',
-//       settings: { url: url('the webhook') },
-//       open: ({ settings }) => ({
+//       configDef: { url: url('the webhook') },
+//       open: ({ config }) => ({
 //         async write(records) {
-//           for (const { value } of records) await fetch(settings.url, { method: 'POST', body: JSON.stringify({ text: value }) });
+//           for (const { value } of records)
+//             await fetch(config.url, { method: 'POST', body: JSON.stringify({ text: value }) });
 //         },
 //       }),
 //     });
 //
-// `write` resolves when the destination has the records. Only then are their offsets committed, so each record is
-// delivered at least once. Every failure belongs to one class:
+// `write` resolves once the destination has stored the records. Their offsets are committed only after that,
+// so each record is delivered at least once. A connector reports a failure according to its cause:
 //
-//     the record's        refuse(record, why), or throw RecordError   follows errors.tolerance
-//     the destination's   throw RetriableError                        retried with backoff
-//     the operator's      throw ConnectorFailure                      the task fails with this message
-//     ours                any other error                             the task fails with a stack trace
+//     bad record         reject(record, reason), or throw RecordError   follows errors.tolerance
+//     destination down   throw RetriableError                           retried with backoff
+//     misconfiguration   throw ConnectorFailure                         the task fails with this message
+//     bug                any other error                                the task fails with a stack trace
 
 import type { Headers, HeadersToSend, StoredRecord, TopicPartition } from '@moldau/client';
 import type { Clock, Random } from '@moldau/runtime';
@@ -26,58 +27,63 @@ import type { GivenSettings } from './settings/check-settings.ts';
 import type { Settings, SettingsOf } from './settings/setting.ts';
 import type { SourceOffsets } from './source/source-offsets.ts';
 
-/** A record on its way to a target. */
+/** A record that a sink writes to its destination. */
 export interface SinkRecord extends TopicPartition {
   /** The topic that the record was read from, if a transform has changed `topic`. */
   readonly originalTopic?: string | undefined;
   readonly offset: number;
-  /** ms since 1970; -1 for none. */
+  /** Milliseconds since the Unix epoch, or -1 if the record has no timestamp. */
   readonly timestamp: number;
-  /** What the converters make of the bytes: values of JSON, text, or bytes. */
+  /** The key after conversion: a JSON value, a string or bytes. The same applies to `value`. */
   readonly key: unknown;
   readonly value: unknown;
-  /** What they look like, where the converter knows: data/schema.ts. */
+  /** The schema of the key, if the converter provides one. The same applies to `valueSchema`. */
   readonly keySchema?: DataSchema | undefined;
   readonly valueSchema?: DataSchema | undefined;
   readonly headers: Headers;
 }
 
-/** Says that the target will never take this record, and why. */
+/** Marks a record as permanently unwritable. The record then follows errors.tolerance. */
 export type Refuse = (record: SinkRecord, why: unknown) => void;
 
 export interface WriteContext {
   readonly refuse: Refuse;
-  /** Aborted when the records count no more: another worker has them. */
+  /** Aborted when the partition is reassigned to another worker. The write may then be abandoned. */
   readonly signal: AbortSignal;
 }
 
-/** A target that has records as soon as `write` resolves. */
+/** A sink whose records are durable in the destination as soon as `write` resolves. */
 export interface RecordTarget {
-  /** Records of one partition, in order. Other partitions may be written at the same time. */
+  /**
+   * Writes records of one partition, in offset order. Calls for different partitions may run concurrently.
+   */
   write(records: readonly SinkRecord[], context: WriteContext): Promise<void>;
   close?(): Promise<void> | void;
 }
 
-/** A target that gathers records before they are safe: files, for instance. */
+/** A sink that buffers records before they become durable, for example in a file. */
 export interface GatheringTarget {
-  /** Called when a partition comes to this worker, and again after a failure. */
+  /** Called when a partition is assigned to this worker, and again after a failure. */
   openPartition(partition: TopicPartition, signal: AbortSignal): Promise<PartitionWriter>;
   close?(): Promise<void> | void;
 }
 
-/** Where the records of one partition gather. One call at a time. */
+/** Buffers and flushes the records of one partition. The runtime never calls its methods concurrently. */
 export interface PartitionWriter {
-  /** The target has what comes before it: that is left out. 0 where it has nothing. */
+  /**
+   * The first offset that the destination does not have, or 0 if it has none. Earlier records are skipped.
+   */
   readonly position: number;
   /**
-   * Buffers records. After an error the writer is discarded. If it is a RetriableError, a new writer gets all
-   * records from the last durable offset on.
+   * Buffers records. After an error the writer is discarded. If it is a RetriableError, a new writer receives
+   * all records from the last durable offset on.
    *
-   * @param next the offset after the last record
-   * @param refuse marks a record as permanently unwritable. Valid until the next settle() has resolved, because
-   *   the original bytes are released then.
-   * @param letGo if you reject records later, in settle(), await this before the destination's own position moves
-   *   past them. It stores their dead letters, and throws if the task must fail at a rejected record.
+   * @param nextOffset the offset after the last record
+   * @param reject marks a record as permanently unwritable. Valid until the next flush() has resolved,
+   *   because the original bytes are released then.
+   * @param flushDeadLetters if you reject records later, in flush(), await this before the destination's
+   *   offset moves past them. It stores their dead letters, and throws if the task must fail at a rejected
+   *   record.
    */
   take(
     records: readonly SinkRecord[],
@@ -86,14 +92,14 @@ export interface PartitionWriter {
     letGo: () => Promise<void>,
   ): Promise<void>;
   /**
-   * Flushes the records that are due, or all records if `all` is true. Called after each take() and every second.
-   * After a RetriableError it is called again, so throw that only if the buffered records are still intact.
-   * Otherwise throw ReadAgain.
+   * Flushes the records that are due, or all records if `force` is true. Called after each put() and every
+   * second. After a RetriableError it is called again, so throw that only if the buffered records are still
+   * intact. Otherwise throw RewindError.
    *
    * @returns the offset before which the destination has every record
    */
   settle(all: boolean): Promise<number>;
-  /** Forgets what is not in the target. */
+  /** Drops the buffered records that have not been flushed. */
   discard(): Promise<void>;
 }
 
@@ -129,43 +135,61 @@ export interface SinkDefinition<S extends Settings = Settings> {
   readonly name: string;
   readonly doc: string;
   readonly settings: S;
-  /** Names that others have for such a connector, such as Java classes. */
+  /** Other values of `connector.class` that select this connector, such as Java class names. */
   readonly otherNames?: readonly string[];
   /**
-   * Configs of those connectors that are accepted with a warning, each with the reason why it has no effect. A
-   * name that ends with a dot is a prefix.
+   * Configs of the aliased connectors that are accepted with a warning, each with the reason why it has no
+   * effect. A name that ends with a dot is a prefix.
    */
   readonly withoutEffect?: Readonly<Record<string, string>>;
-  /** Like `withoutEffect`, for configs that are rejected because ignoring them would change the result. */
+  /** Like `ignoredConfigs`, for configs that are rejected because ignoring them would change the result. */
   readonly unsupported?: Readonly<Record<string, string>>;
   /** Like `unsupported`, for features that a config may turn off with `false` or `none`. */
   readonly mustBeOff?: Readonly<Record<string, string>>;
-  /** Rewrites another vendor's config to this sink's names, and appends validation errors to `problems`. */
+  /** Rewrites another vendor's config to this sink's keys, and appends validation errors to `errors`. */
   translate?(given: GivenSettings, problems: string[]): GivenSettings;
   /** Returns the defaults that depend on the class name or on other configs, as raw config values. */
   defaults?(given: GivenSettings): GivenSettings;
-  /** Returns sentences about valid configs that have no effect in this combination. */
+  /** Returns warnings about valid configs that have no effect in this combination. */
   warnings?(settings: SettingsOf<S>): readonly string[];
   retryPolicy?(settings: SettingsOf<S>): RetryPolicy;
-  /** Its target knows which offsets it has: what the consumer group has committed decides nothing. */
+  /**
+   * True if the destination stores the offsets. The consumer group's committed offsets are then
+   * informational.
+   */
   readonly knowsOffsets?: boolean;
-  /** Its target forgets which offsets it has of these partitions, or of all, so that the consumer group's decide again. Called while the connector is stopped. */
+  /**
+   * Deletes the offsets stored in the destination, so that the consumer group's offsets apply again. Called
+   * while the connector is stopped.
+   *
+   * @param partitions the partitions to reset, or undefined for all
+   */
   forgetOffsets?(opened: Opened<S>, partitions: readonly TopicPartition[] | undefined): Promise<void>;
-  /** Records handed over in one call of `write`, at most. Default 1000. */
+  /** Returns the maximum number of records per call of `write`. Default: 1000. */
   batchSize?(settings: SettingsOf<S>): number;
-  /** What no single setting can tell: problems as sentences. `given`: as somebody wrote them, with those of converters and transforms. */
+  /**
+   * Validates combinations of configs, and returns one message per error.
+   *
+   * @param raw the unparsed config, including the keys of converters and transforms
+   */
   check?(settings: SettingsOf<S>, given: GivenSettings): readonly string[];
-  /** Connects, and finds out whether the target can be used. */
+  /** Connects to the destination and verifies that it is usable. */
   open(opened: OpenedSink<S>): RecordTarget | GatheringTarget | Promise<RecordTarget | GatheringTarget>;
 }
 
-/** What a source sends. Without converters in its settings objects are sent as JSON, text as UTF-8. */
+/**
+ * A record that a source produces. If no converter is configured, objects are sent as JSON and strings as
+ * UTF-8.
+ */
 export interface SourceRecord {
-  /** Default: the one of the connector's settings. */
+  /** Default: the connector's `topic` config. */
   readonly topic?: string;
   readonly key?: unknown;
   readonly value: unknown;
-  /** What they look like: converters that write a schema need it, or find it in a registry. */
+  /**
+   * The schema of the key. Converters that write a schema use it, or look one up in a schema registry. The
+   * same applies to `valueSchema`.
+   */
   readonly keySchema?: DataSchema;
   readonly valueSchema?: DataSchema;
   readonly headers?: HeadersToSend;
@@ -175,11 +199,17 @@ export interface SourceRecord {
 export interface OpenedSource<S extends Settings> extends Opened<S> {
   /** The local paths that a worker lets its connectors use. Undefined allows every path. */
   readonly allowedPaths: readonly string[] | undefined;
-  /** Aborted when it is to end. */
+  /** Aborted when the connector is stopping. */
   readonly signal: AbortSignal;
-  /** How far it has come, kept where whoever runs it next finds it. Reads a topic when it is called first. */
+  /**
+   * Returns the source offsets, which survive restarts and moves to another worker. The first call reads the
+   * offsets topic.
+   */
   readonly offsets: () => Promise<SourceOffsets>;
-  /** Resolves when the record is stored, on as many brokers as the topic wants; to undefined when a transform has dropped it. */
+  /**
+   * Produces a record. Resolves once the brokers have acknowledged it, or to undefined if a transform dropped
+   * it.
+   */
   readonly send: (record: SourceRecord) => Promise<StoredRecord | undefined>;
 }
 
@@ -191,26 +221,31 @@ export interface SourceDefinition<S extends Settings = Settings> {
   readonly otherNames?: readonly string[];
   readonly withoutEffect?: Readonly<Record<string, string>>;
   check?(settings: SettingsOf<S>): readonly string[];
-  /** Begins to send; what it resolves to ends it. */
+  /** Starts the source, and returns a handle that stops it. */
   open(opened: OpenedSource<S>): Promise<RunningSource>;
 }
 
 export interface RunningSource {
-  /** Where it listens, if it does. */
+  /** The address that the source listens on, if any. */
   readonly address?: string;
-  /** Of one that may end by itself: rejects with why. */
+  /**
+   * For a source that can stop without close(): settles when it stops, and rejects with the cause if it
+   * failed.
+   */
   readonly ended?: Promise<void>;
   close(): Promise<void>;
 }
 
 export type ConnectorDefinition = SinkDefinition | SourceDefinition;
 
+/** Defines a sink connector, which writes records from Kafka topics to an external system. */
 export function defineSink<const S extends Settings>(
   definition: { readonly settings: S } & Omit<SinkDefinition<NoInfer<S>>, 'kind' | 'settings'>,
 ): SinkDefinition<S> {
   return { ...definition, kind: 'sink' };
 }
 
+/** Defines a source connector, which produces records from an external system to Kafka topics. */
 export function defineSource<const S extends Settings>(
   definition: { readonly settings: S } & Omit<SourceDefinition<NoInfer<S>>, 'kind' | 'settings'>,
 ): SourceDefinition<S> {
@@ -226,8 +261,8 @@ export class RetriableError extends Error {
 }
 
 /**
- * A record can never be stored exactly. The record follows errors.tolerance. If `RecordTarget.write` throws this,
- * the runtime bisects the batch to find the record. Corresponds to Kafka Connect's DataException.
+ * A record can never be stored exactly. The record follows errors.tolerance. If `SinkWriter.write` throws
+ * this, the runtime bisects the batch to find the record. Corresponds to Kafka Connect's DataException.
  */
 export class RecordError extends Error {
   override readonly name: string = 'RecordError';

@@ -1,4 +1,4 @@
-// Settings as people really have them for Kafka Connect's connectors: they are taken as they stand.
+// Tests that real-world configs written for Kafka Connect's connectors are accepted unchanged.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,9 +1,10 @@
 /**
- * @moldau/connect: topics into search engines, files, HDFS and back, by Kafka Connect's settings, without a JVM.
+ * @moldau/connect: moves records between Kafka topics and search engines, databases, files, S3, HDFS and HTTP
+ *   endpoints. It uses Kafka Connect's configs and needs no JVM.
  *
  *     await using running = await runConnectors({
  *       kafka: { brokers: ['localhost:9092'] },
- *       connectors: { archive: { 'connector.class': 'files', topics: 'clicks', folder: 'archive' } },
+ *       connectors: { archive: { 'connector.class': 'files', topics: 'clicks', directory: 'archive' } },
  *     });
  */
 

@@ -1,4 +1,5 @@
-// Which connectors there are, and how they are named: ours by one word or by the class of a well-known connector that does the same, one's own by the path of its module.
+// Resolves `connector.class` to a connector. A built-in connector is selected by its short name, or by the
+// class name of an equivalent Kafka Connect connector. A plugin is selected by the path of its module.
 
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { ConnectorDefinition } from './connector.ts';
@@ -27,7 +28,10 @@ export const CONNECTORS: readonly ConnectorDefinition[] = [
   tail,
 ];
 
-/** A connector, or why there is none of that name. Paths are relative to `folder`; without one none is loaded. */
+/**
+ * Returns the connector, or an error message if there is none with that name. Plugin paths are relative to
+ * `directory`. If `directory` is undefined, no plugin is loaded.
+ */
 export async function findConnector(
   name: unknown,
   folder: string | undefined,
@@ -37,7 +41,7 @@ export async function findConnector(
   return isLoaded ? await loadConnector(name, folder) : knownConnector(name, own);
 }
 
-/** A connector that needs not be loaded, or why there is none of that name. */
+/** Returns a built-in or already loaded connector, or an error message if there is none with that name. */
 export function knownConnector(
   name: unknown,
   own: readonly ConnectorDefinition[] = [],
@@ -58,7 +62,10 @@ export function knownConnector(
   }`;
 }
 
-/** Whether it is a name that others have for this connector: its settings were written for Kafka Connect then. */
+/**
+ * Returns true if `name` is an alias of the connector, which means that the config was written for Kafka
+ * Connect.
+ */
 export function hasOtherName({ otherNames = [] }: ConnectorDefinition, name: unknown): boolean {
   return typeof name === 'string' && otherNames.some((other) => isAlias(name, other));
 }
@@ -74,7 +81,7 @@ function isPath(name: string): boolean {
   return /^\.{0,2}\/|^file:/.test(name);
 }
 
-/** Kafka Connect knows org.example.BookSinkConnector as BookSinkConnector and BookSink, too. */
+/** Kafka Connect also accepts org.example.BookSinkConnector as BookSinkConnector and as BookSink. */
 function isAlias(name: string, className: string): boolean {
   const simple = className.slice(className.lastIndexOf('.') + 1);
   return [className, simple, simple.replace(/Connector$/, '')].includes(name);

@@ -1,4 +1,4 @@
-// Converters and transforms of a configuration at work, on a real broker.
+// Tests configured converters and transforms against a real broker.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect } from '@moldau/client';
@@ -6,7 +6,7 @@ import { startBroker, type TestBroker } from '@moldau/testing';
 import { defineSink, defineSource, type SinkRecord, type SourceRecord } from './connector.ts';
 import { runConnectors } from './run-connectors.ts';
 
-/** As it stands in a file for Kafka Connect. */
+/** In the form of a Kafka Connect config file. */
 const TRANSFORMS = {
   transforms: 'drop,user,route,hide',
   'transforms.drop.type': 'org.apache.kafka.connect.transforms.Filter',

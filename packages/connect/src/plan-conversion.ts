@@ -30,7 +30,7 @@ export type PlannedConversion = (clock: Clock) => Conversion;
 
 const SECTIONS = /^(?:(?:transforms|predicates|(?:key|value|header)\.converter)\.|header\.converter$)/;
 
-/** Headers are passed on as bytes, which is what these converters do for text. */
+/** Headers are passed through as bytes, which is what these converters do for text. */
 const HEADER_CONVERTERS = [
   'org.apache.kafka.connect.storage.SimpleHeaderConverter',
   'org.apache.kafka.connect.storage.StringConverter',

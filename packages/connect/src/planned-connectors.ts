@@ -1,4 +1,5 @@
-// A configuration, checked as a whole: which connectors it names, with typed settings. Nothing has been connected or read by then.
+// Validates a complete configuration and turns it into a plan: the connectors to run, each with a typed
+// config. Planning opens no connections and reads no records.
 
 import { hasPlaceholder } from '@moldau/primitives/config-providers.ts';
 import { type ConnectorAccess, pathProblems } from './connector-access.ts';
@@ -20,7 +21,7 @@ import { SOURCE_SETTINGS } from './source/source-settings.ts';
 
 interface Planned {
   readonly name: string;
-  /** Settings that are passed over, as sentences. */
+  /** Warnings about configs that have no effect. */
   readonly passedOver: readonly string[];
   readonly conversion: PlannedConversion;
   /** The paths that the connector may use. Undefined allows every path. */
@@ -42,14 +43,18 @@ export interface PlannedSource extends Planned {
 }
 
 export interface PlanOptions {
-  /** For paths of one's own connectors. Without it they cannot be named by path. */
+  /** The base directory for plugin paths. If it is unset, plugins cannot be loaded by path. */
   readonly folder?: string;
   readonly access: ConnectorAccess;
-  /** Connectors of one's own, beside ours. */
+  /** Custom connectors, in addition to the built-in ones. */
   readonly own?: readonly ConnectorDefinition[];
 }
 
-/** @throws SettingsError (rejects) with all that is wrong */
+/**
+ * Validates and plans all connectors.
+ *
+ * @throws ConfigError with every validation error
+ */
 export async function planConnectors(
   given: Readonly<Record<string, GivenSettings>>,
   options: PlanOptions,
@@ -104,7 +109,7 @@ function withoutResolvedValues(
   return [...new Set(hidden)];
 }
 
-/** All that a connector can be told. */
+/** Returns the definitions of all configs that a connector accepts, including the common ones. */
 export function settingsOf({ kind, settings }: ConnectorDefinition): Settings {
   return { ...(kind === 'sink' ? SINK_SETTINGS : SOURCE_SETTINGS), ...settings };
 }

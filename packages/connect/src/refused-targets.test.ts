@@ -1,4 +1,5 @@
-// What is said before anything is read when a target is away, or does not let us in: the setting to change, and no password.
+// Tests the messages at startup when a destination is unavailable or rejects the credentials. They must name
+// the config to change and must not contain the password.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { createServer } from 'node:http';

@@ -1,4 +1,4 @@
-// The runtime of sinks on a real broker, with targets that fail in every way.
+// Tests the sink runtime against a real broker, with destinations that fail in various ways.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,7 +16,7 @@ interface Started {
   readonly news: ConnectorNews[];
 }
 
-/** Runs one sink whose target is `target`. */
+/** Runs one sink that uses `writer`. */
 async function sink(
   broker: TestBroker,
   target: RecordTarget,
@@ -57,7 +57,7 @@ void test('commits what the target has, and nothing else: a worker that goes on 
   await until(() => first.length === 3);
   await one.running.close();
 
-  // This one never has them: they come again to the next.
+  // This run never stores the records, so the next run receives them again.
   await send(broker, 4, 5);
   let tried = false;
   const two = await sink(broker, {
@@ -160,7 +160,7 @@ void test('a record that ended the connector comes again when it goes on', async
   await second.running.close();
   assert.ok(kept.includes(2));
 
-  // Files know themselves which records they have: that one is not among them.
+  // The files sink tracks its own offsets. They must not advance past the failed record.
   await kafka.producer().send('clicks', { key: null, value: Buffer.from('{') });
   await send(broker, 5);
   const folder = mkdtempSync(join(tmpdir(), 'moldau-'));
@@ -172,7 +172,7 @@ void test('a record that ended the connector comes again when it goes on', async
   const stopped = await archive({});
   await stopped.ended();
   await stopped.close();
-  // All before it is there: whoever sets the offset behind it skips nothing else.
+  // All earlier records are stored, so an operator who moves the offset past this record skips nothing else.
   const [committed] = await kafka.admin.groups.committed('connect-archive');
   assert.equal(committed?.offset, 4);
   await send(broker, 6);

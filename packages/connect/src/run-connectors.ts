@@ -1,8 +1,9 @@
-// Runs the connectors of a configuration in this process. Other processes with the same configuration share the work: a sink is a consumer group.
+// Runs the connectors of a configuration in this process. Each sink is a consumer group, so other processes
+// with the same configuration share the work.
 //
-//     plan (all settings) ──> open each: sinks get tasks, sources begin to send ──> until `close`
+//     validate all configs ──> open each connector (start sink tasks, start sources) ──> run until close()
 //
-// Must stay true: nothing is read before all settings are right.
+// Invariants: no record is read until every config is valid.
 
 import { connect, type ConnectOptions, type Kafka, type Producer } from '@moldau/client';
 import type { ConnectorDefinition } from './connector.ts';
@@ -14,7 +15,7 @@ import type { GivenSettings } from './settings/check-settings.ts';
 import { KeptOffsets } from './source/source-offsets.ts';
 import { CompactedTopic, OFFSETS_TOPIC } from './worker/compacted-topic.ts';
 
-/** Something for the log. */
+/** A log message from a connector or from the worker. */
 export interface ConnectorNews {
   readonly level: 'info' | 'warn' | 'error';
   readonly connector: string;
@@ -22,20 +23,24 @@ export interface ConnectorNews {
 }
 
 export interface RunOptions {
-  /** Names to settings, by Kafka Connect's names. */
+  /** The config of each connector, by connector name. The keys are those of Kafka Connect. */
   readonly connectors: Readonly<Record<string, GivenSettings>>;
-  /** How to reach the brokers, or a client that is there already and stays open. */
+  /** Connection options, or an existing client. An existing client is not closed. */
   readonly kafka: ConnectOptions | Kafka;
-  /** Connectors of one's own: `connector.class` is their name. */
+  /** Custom connectors. Select one by setting `connector.class` to its name. */
   readonly own?: readonly ConnectorDefinition[];
-  /** For paths in the settings. Default: the current folder. */
+  /** The base directory for paths in the configs. Default: the current working directory. */
   readonly folder?: string;
-  /** For `${env:NAME}`. Default: the process's. */
+  /** The variables for `${env:NAME}` placeholders. Default: `process.env`. */
   readonly environment?: Readonly<Record<string, string | undefined>>;
   readonly tell?: (news: ConnectorNews) => void;
 }
 
-/** Whether all settings can be used. Connects to nothing. @throws SettingsError (rejects) with all that is wrong */
+/**
+ * Validates all configs without connecting to anything.
+ *
+ * @throws ConfigError with every validation error
+ */
 export async function checkConnectors(options: Omit<RunOptions, 'kafka'>): Promise<void> {
   for (const { name, passedOver } of await plan(options))
     for (const message of passedOver) options.tell?.({ level: 'warn', connector: name, message });
@@ -49,7 +54,11 @@ function plan(options: Omit<RunOptions, 'kafka'>): ReturnType<typeof planConnect
   return planConnectors(options.connectors, { folder, access: trustedAccess(environment, plugins), own });
 }
 
-/** @throws SettingsError (rejects) before anything is connected; what a connector throws when it is opened */
+/**
+ * Starts the connectors in this process.
+ *
+ * @throws ConfigError before anything is connected, or the error that a connector throws when it is opened
+ */
 export async function runConnectors(options: RunOptions): Promise<RunningConnectors> {
   const planned = await plan(options);
   const ownClient = !('cluster' in options.kafka);
@@ -72,7 +81,7 @@ export class RunningConnectors {
   #producer: Producer | undefined;
   #offsets: Promise<[KeptOffsets, CompactedTopic]> | undefined;
 
-  /** Use `runConnectors`. */
+  /** Use `runConnectors` instead of calling this directly. */
   constructor(kafka: Kafka, ownClient: boolean, tell: (news: ConnectorNews) => void) {
     this.#kafka = kafka;
     this.#ownClient = ownClient;
@@ -83,12 +92,12 @@ export class RunningConnectors {
     return this.#running.map((each) => each.status());
   }
 
-  /** Resolves when no connector runs any more. */
+  /** Resolves when all connectors have stopped. */
   async ended(): Promise<void> {
     await Promise.all(this.#running.map((each) => each.ended));
   }
 
-  /** Brings to the targets what was read, as far as time allows, and commits. */
+  /** Flushes buffered records, within a time limit, then commits offsets and stops the connectors. */
   async close(): Promise<void> {
     await Promise.all(this.#running.map((each) => each.close()));
     const [, offsets] = (await this.#offsets?.catch(() => undefined)) ?? [];

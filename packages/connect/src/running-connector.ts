@@ -1,6 +1,8 @@
-// One connector at work in this process: a sink's tasks, or a source.
+// Runs one connector in this process: either the tasks of a sink, or a source.
 //
-// Must stay true: one that ends does not end others; `close` brings to the target what was read, as far as time allows.
+// Invariants:
+// - A connector that fails does not stop other connectors.
+// - close() flushes buffered records to the destination, within a time limit.
 
 import { type Kafka, KafkaError, type Producer } from '@moldau/client';
 import { ConnectorFailure, type GatheringTarget, RetriableError, type RunningSource } from './connector.ts';
@@ -14,47 +16,49 @@ import type { SourceOffsets } from './source/source-offsets.ts';
 export interface ConnectorStatus {
   readonly name: string;
   readonly kind: 'sink' | 'source';
-  /** `waiting`: its target fails and is tried again. */
+  /** `retrying` means that the destination is failing and the connector is retrying with backoff. */
   readonly state: 'running' | 'waiting' | 'failed' | 'stopped';
-  /** Why it waits or has failed. */
+  /** The error that caused the `retrying` or `failed` state. */
   readonly trouble?: string;
-  /** Handed to the target, or sent, since it began. */
+  /** Number of records written (sink) or produced (source) since the connector started. */
   readonly records: number;
-  /** Of a sink: records that the target will never take. */
+  /** Number of records that a sink skipped because they were rejected. */
   readonly passedOver: number;
-  /** Of a sink: records in the topics that are not safe in the target yet, as far as is known. */
+  /** Estimated number of records in a sink's topics that are not yet durable in the destination. */
   readonly lag: number;
-  /** Of a source that listens. */
+  /** The address that a source listens on, if any. */
   readonly address?: string;
 }
 
-/** Something for the log. */
 export type Tell = (level: 'info' | 'warn' | 'error', message: string) => void;
 
 export interface RunningConnector {
   readonly status: () => ConnectorStatus;
-  /** The topics that it has read or written since this was asked last. */
+  /** Returns the topics that the connector has read or written since the previous call. */
   readonly takeTopics: () => readonly string[];
   readonly close: () => Promise<void>;
-  /** Resolves when it has ended by itself or by `close`. */
+  /** Resolves when the connector has stopped, after a failure or after close(). */
   readonly ended: Promise<void>;
 }
 
-/** What runs a connector hands to it. */
 export interface Surroundings {
   readonly kafka: Kafka;
-  /** Of all sources in the process. */
+  /** Returns the producer that all connectors in the process share. */
   readonly producer: () => Producer;
-  /** Of a source: how far it has come. */
+  /** Returns the offsets of a source. */
   readonly offsets: () => Promise<SourceOffsets>;
   readonly tell: Tell;
-  /** The number of its first task. Default 0. */
+  /** The id of the connector's first task. Default: 0. */
   readonly firstTask?: number;
-  /** Of a sink's members: see SinkTaskOptions. */
+  /** The session timeout of a sink's consumers. See SinkTaskOptions. */
   readonly sessionTimeout?: number;
 }
 
-/** @throws what the connector throws when it is opened (rejects) */
+/**
+ * Starts a connector.
+ *
+ * @throws the error that the connector throws when it is opened
+ */
 export function openConnector(
   planned: PlannedSink | PlannedSource,
   surroundings: Surroundings,

@@ -6,10 +6,10 @@ import { defineSink, defineSource } from './connector.ts';
 import { type ServedConnectors, serveConnectors } from './serve-connectors.ts';
 import { optional, secret, text } from './settings/setting.ts';
 
-/** Values by the worker that wrote them. */
+/** The written values, by the name of the worker that wrote them. */
 type Written = Map<string, unknown[]>;
 
-/** What of the answers is looked at. */
+/** The response fields that these tests inspect. */
 interface Body {
   readonly connector: { readonly state: string; readonly trace: string };
   readonly tasks?: readonly { readonly state: string; readonly trace?: string; readonly worker_id: string }[];
@@ -85,7 +85,7 @@ async function until<T>(look: () => Promise<T | undefined | false> | T | undefin
   }
 }
 
-/** Its status, once all tasks are in these states. */
+/** Waits until the connector's tasks are in the given states, and returns their statuses. */
 const inStates = (
   from: ServedConnectors,
   name: string,
@@ -110,7 +110,7 @@ void test('workers share the tasks, and who dies is replaced', async () => {
   const mortal = connect({ brokers: broker.brokers });
   const one = await worker(broker, written, 'one', mortal);
   await using two = await worker(broker, written, 'two');
-  // Whoever is asked: the one that decides answers.
+  // Either worker accepts the request. A follower forwards it to the leader.
   assert.equal((await ask(two, 'PUT /connectors/shop/config', KEPT)).status, 201);
   assert.equal((await ask(one, 'PUT /connectors/shop/config', KEPT)).status, 200);
   const tasks = await inStates(two, 'shop', 'RUNNING', 'RUNNING');
@@ -190,7 +190,7 @@ void test('a connector is paused, stopped, moved and goes on', async () => {
   await until(async () => (await ask(one, 'PATCH /connectors/shop/offsets', at(0))).status === 200);
   assert.deepEqual((await ask(one, 'GET /connectors/shop/offsets')).body, at(0));
   assert.equal((await ask(one, 'DELETE /connectors/shop/offsets')).status, 200);
-  // The target was told: of one partition, and of all.
+  // The sink's resetOffsets() was called for one partition, and then for all.
   assert.deepEqual(written.get('one')!.splice(1), [1, 'all']);
   await ask(one, 'PUT /connectors/shop/resume');
   await until(() => written.get('one')!.length === 2);

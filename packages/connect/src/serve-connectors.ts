@@ -1,6 +1,9 @@
-// `serveConnectors`: a worker with its REST interface. Several of them with one group share their connectors.
+// Runs a Connect worker with its REST API. Workers in the same group share their connectors.
 //
-//     await using worker = await serveConnectors({ kafka: { brokers: ['localhost:9092'] }, listen: { host: '127.0.0.1', port: 8083 } });
+//     await using worker = await serveConnectors({
+//       kafka: { brokers: ['localhost:9092'] },
+//       listen: { host: '127.0.0.1', port: 8083 },
+//     });
 
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -20,15 +23,20 @@ import { type GivenSettings, SettingsError } from './settings/check-settings.ts'
 import { ConnectWorker, type WorkerOptions } from './worker/worker.ts';
 
 export interface ServeOptions {
-  /** How to reach the brokers, or a client that is there already and stays open. */
+  /** Connection options, or an existing client. An existing client is not closed. */
   readonly kafka: ConnectOptions | Kafka;
-  /** Default 127.0.0.1:8083. Port 0 picks a free port. Any address but loopback requires `login`. */
+  /** Default: 127.0.0.1:8083. Port 0 picks a free port. A non-loopback address requires `credentials`. */
   readonly listen?: { readonly host: string; readonly port: number };
-  /** A certificate and its key, as PEM: it speaks HTTPS, as all workers of the group have to. */
+  /** A PEM certificate and key, which enable HTTPS. All workers of a group must use the same scheme. */
   readonly tls?: { readonly cert: string; readonly key: string };
-  /** Credentials for HTTP Basic authentication. All workers of a group need the same. Default: none. */
+  /**
+   * Credentials for HTTP Basic authentication. All workers of a group must use the same ones. Default: none.
+   */
   readonly login?: RestLogin;
-  /** Permits a non-loopback listener without `login`, for example behind an authenticating proxy. Default false. */
+  /**
+   * Permits a non-loopback listener without `credentials`, for example behind an authenticating proxy.
+   * Default: false.
+   */
   readonly allowAnonymous?: boolean;
   /** Names accepted in the Host header, besides IP addresses, localhost, the machine's name and `advertised`. */
   readonly allowedHosts?: readonly string[];
@@ -36,45 +44,51 @@ export interface ServeOptions {
   readonly allow?: Allowlists;
   /** Files that `allow.paths` must not expose, such as plugins and private keys. */
   readonly protectedPaths?: readonly string[];
-  /** How other workers reach it, as host:port. Default: where it listens. */
+  /** The host:port at which other workers reach this one. Default: the listen address. */
   readonly advertised?: string;
-  /** Default `connect-cluster`. */
+  /** The group id of the workers. Default: `connect-cluster`. */
   readonly group?: string;
-  /** Default `connect-configs`, `connect-offsets`, `connect-status`. */
+  /** The names of the internal topics. Default: `connect-configs`, `connect-offsets`, `connect-status`. */
   readonly topics?: { readonly configs?: string; readonly offsets?: string; readonly states?: string };
-  /** Of those, when they are made. Default: the broker's. */
+  /** The replication factor for creating the internal topics. Default: the broker's default. */
   readonly replicationFactor?: number;
-  /** ms after which the tasks of a worker that is not heard of are others'. Default 10,000. */
+  /** How long a worker may miss heartbeats before its tasks are reassigned, in ms. Default: 10,000. */
   readonly sessionTimeout?: number;
-  /** Connectors of one's own: `connector.class` is their name. */
+  /** Custom connectors. Select one by setting `connector.class` to its name. */
   readonly own?: readonly ConnectorDefinition[];
-  /** Of connectors that name none: `key.converter`, `value.converter` and what is below them. */
+  /**
+   * Default converters for connectors that configure none: `key.converter`, `value.converter` and their
+   * sub-keys.
+   */
   readonly converters?: GivenSettings;
-  /** For `${env:NAME}`. Default: the process's. */
+  /** The variables for `${env:NAME}` placeholders. Default: `process.env`. */
   readonly environment?: Readonly<Record<string, string | undefined>>;
-  /** `connector` is empty where it is about the worker. */
+  /** Receives log events. `connector` is empty for events about the worker itself. */
   readonly tell?: (news: ConnectorNews) => void;
 }
 
 export interface ServedConnectors extends AsyncDisposable {
-  /** Where it answers, as host:port. */
+  /** The address of the REST API, as host:port. */
   readonly address: string;
-  /** Rejects when the worker cannot go on. */
+  /** Rejects when the worker fails permanently. */
   readonly ended: Promise<never>;
-  /** Brings to the targets what was read, as far as time allows, and leaves the work to others. */
+  /**
+   * Flushes buffered records, within a time limit, and leaves the group so that other workers take the tasks.
+   */
   close(): Promise<void>;
 }
 
-/** Each connection may hold a request of 1 MiB. */
+/** Each connection may buffer a request of up to 1 MiB. */
 const MAX_CONNECTIONS = 256;
-/** ms for a whole request to come. */
+/** Timeout for receiving a complete request. */
 const REQUEST_MS = 30_000;
 const LOOPBACK = /^(?:(?:::ffff:)?127\.|::1$)/;
 const DEFAULT_LISTEN = { host: '127.0.0.1', port: 8083 };
 
 /**
  * Starts a worker, and resolves when its REST API is ready.
- * @throws SettingsError for unsafe options, or the error that kept it from listening or using its topics
+ *
+ * @throws ConfigError for unsafe options, or the error that kept it from listening or using its topics
  */
 export async function serveConnectors(options: ServeOptions): Promise<ServedConnectors> {
   const protectedPaths = [...(options.protectedPaths ?? []), process.execPath, ...process.argv.slice(1, 2)];
@@ -121,7 +135,7 @@ export async function serveConnectors(options: ServeOptions): Promise<ServedConn
       try {
         await worker.close();
       } finally {
-        // Whatever could not be told to the brokers: who listens on keeps the process alive.
+        // Close the listener even if the brokers were unreachable. An open listener keeps the process alive.
         await close();
       }
     };

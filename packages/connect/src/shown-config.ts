@@ -1,4 +1,5 @@
-// What may be shown of a connector's settings: all but secrets, those of its converters too.
+// Protects the secrets in connector configs. It masks them for display, including those of converters, and
+// detects a change that would send a stored secret to a new destination.
 
 import type { ConnectorDefinition } from './connector.ts';
 import { CONVERTERS } from './converters/known-converters.ts';

@@ -1,4 +1,4 @@
-// Access rules as kafkajs's admin asks for and tells them: with the numbers of the protocol.
+// The ACL methods of the KafkaJS admin, which use the protocol's numeric codes.
 
 import type { Kafka as Client } from '@moldau/client';
 import {

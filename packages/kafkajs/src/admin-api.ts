@@ -1,4 +1,4 @@
-// kafkajs's admin as its applications see it.
+// The public types of the KafkaJS admin.
 
 import type { AclEntry, AclFilter, DeleteAclResponse, DescribeAclResponse } from './admin-acls.ts';
 import type {
@@ -29,9 +29,9 @@ export interface ReplicaAssignment {
 
 export interface ITopicConfig {
   topic: string;
-  /** Default: the broker's. */
+  /** Default: the broker's num.partitions. */
   numPartitions?: number;
-  /** Default: the broker's. */
+  /** Default: the broker's default.replication.factor. */
   replicationFactor?: number;
   replicaAssignment?: ReplicaAssignment[];
   configEntries?: IResourceConfigEntry[];
@@ -39,7 +39,7 @@ export interface ITopicConfig {
 
 export interface ITopicPartitionConfig {
   topic: string;
-  /** How many there are afterwards. */
+  /** The new total partition count. */
   count: number;
   assignments?: Array<Array<number>>;
 }
@@ -98,7 +98,7 @@ export type Admin = {
   connect(): Promise<void>;
   disconnect(): Promise<void>;
   listTopics(): Promise<string[]>;
-  /** False: all of them are there already. */
+  /** Resolves to false if all of the topics already exist. */
   createTopics(options: {
     validateOnly?: boolean;
     waitForLeaders?: boolean;

@@ -1,6 +1,7 @@
-// Settings as kafkajs's admin asks for, tells and changes them: with the numbers of the protocol.
+// The config methods of the KafkaJS admin, which use the protocol's numeric codes.
 //
-// Must stay true: `alterConfigs` replaces, as kafkajs's: what it does not name goes back to its default.
+// Invariant: as in KafkaJS, `alterConfigs` replaces all configs of a resource. Omitted configs return to
+// their defaults.
 
 import type { Kafka as Client } from '@moldau/client';
 import {
@@ -103,7 +104,7 @@ export async function describeConfigs(
     throttleTime: 0,
     resources: results.map((result) => ({
       errorCode: result.errorCode,
-      // null where there is none, which the type of kafkajs does not know.
+      // This is null on success, although KafkaJS declares it as a string.
       errorMessage: result.errorMessage as string,
       resourceType: result.resourceType as ConfigResourceTypes,
       resourceName: result.resourceName,
@@ -171,7 +172,7 @@ export async function alterConfigs(
   };
 }
 
-/** What concerns one broker is asked of that broker. */
+/** Groups resources by the broker that must handle them. Undefined means any broker. */
 function byBroker<R extends { readonly type: number; readonly name: string }>(
   resources: readonly R[],
 ): [broker: number | undefined, R[]][] {

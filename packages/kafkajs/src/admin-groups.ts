@@ -1,4 +1,4 @@
-// Groups and offsets for kafkajs's admin.
+// The group and offset methods of the KafkaJS admin.
 
 import type { Kafka as Client } from '@moldau/client';
 
@@ -9,7 +9,7 @@ import { describeGroup } from './group-description.ts';
 import { byTopic, EARLIEST_OFFSET, LATEST_OFFSET, parseOffset } from './offsets.ts';
 import { throwUnanswered } from './unanswered.ts';
 
-/** Where the partitions of a topic begin and end. */
+/** Returns the start and end offsets of a topic's partitions. */
 export async function fetchTopicOffsets(
   client: Client,
   topic: string,
@@ -27,7 +27,7 @@ export async function fetchTopicOffsets(
   }));
 }
 
-/** The first message at or behind a time; the end of a partition that has none. */
+/** Returns the first offset at or after `timestamp` in each partition, or the end offset if there is none. */
 export async function fetchTopicOffsetsByTimestamp(
   client: Client,
   topic: string,
@@ -72,7 +72,7 @@ export async function fetchOffsets(
   return Promise.all(answer.map((one) => resolved(client, groupId, one)));
 }
 
-/** Partitions without a committed offset get the end of the partition, and that is committed. */
+/** Resolves missing and symbolic offsets to the partition's actual offsets, and commits them. */
 async function resolved(
   client: Client,
   groupId: string,
@@ -88,7 +88,7 @@ async function resolved(
   return { topic, partitions: found };
 }
 
-/** -1 and -2 stand for the end and the beginning. @throws KafkaJSNonRetriableError: the group has members */
+/** Offset -1 means latest and -2 means earliest. @throws KafkaJSNonRetriableError if the group has members */
 export async function setOffsets(
   client: Client,
   { groupId, topic, partitions }: Parameters<Admin['setOffsets']>[0],
@@ -133,7 +133,7 @@ export async function resetOffsets(
   });
 }
 
-/** @throws KafkaJSDeleteGroupsError: some are still there */
+/** @throws KafkaJSDeleteGroupsError if some groups could not be deleted */
 export async function deleteGroups(
   client: Client,
   groupIds: readonly string[],

@@ -1,4 +1,4 @@
-// Moving partitions to other brokers, for kafkajs's admin.
+// Partition reassignments.
 
 import type { Kafka as Client } from '@moldau/client';
 
@@ -64,7 +64,7 @@ export async function listPartitionReassignments(
     ...(timeout === undefined ? {} : { timeout }),
   });
   const grouped = byTopic(ongoing, ({ partition, replicas, adding, removing }) => ({
-    // kafkajs's types and what it really answers have different names: both are there.
+    // KafkaJS's types and its actual results use different field names, so provide both.
     partitionIndex: partition,
     partition,
     replicas: [...replicas],

@@ -1,4 +1,4 @@
-// Topics, partitions and records for kafkajs's admin.
+// The topic, partition, record and reassignment methods of the KafkaJS admin.
 
 import type { Kafka as Client, KafkaError } from '@moldau/client';
 import type { TopicDescription } from '@moldau/client/admin/topics/describe-topics.ts';
@@ -15,7 +15,7 @@ import {
 import { LATEST_OFFSET, parseOffset } from './offsets.ts';
 import { throwUnanswered } from './unanswered.ts';
 
-/** ms that new partitions are waited for, and between two looks at them. */
+/** How long to wait for the leaders of new partitions, in ms. */
 const DEFAULT_WAIT = 5_000;
 const PAUSE = 50;
 
@@ -82,10 +82,13 @@ function newTopic({
   };
 }
 
-/** -1 is kafkajs's way to leave it to the broker. */
+/** In KafkaJS, -1 selects the broker's default. */
 const given = (value: number | undefined): boolean => value !== undefined && value !== null && value !== -1;
 
-/** Waits until the topics have so many partitions at least, all with a leader; not longer than `timeout`, and without complaint then. */
+/**
+ * Waits until each topic has at least the given number of partitions, all with a leader. Returns silently
+ * after `timeout`.
+ */
 async function haveLeaders(
   client: Client,
   counts: ReadonlyMap<string, number>,
@@ -138,7 +141,7 @@ export async function createPartitions(
   return true;
 }
 
-/** All topics when none is named. */
+/** Describes all topics if `topics` is undefined or empty. */
 export async function fetchTopicMetadata(
   client: Client,
   topics: readonly string[] | undefined,
@@ -151,7 +154,7 @@ export async function fetchTopicMetadata(
   return { topics: results.orThrow().map(metadata) };
 }
 
-/** Internal ones too, as kafkajs. */
+/** Includes internal topics, as KafkaJS does. */
 export async function listTopics(client: Client): Promise<string[]> {
   return (await client.admin.topics.list({ internal: true })).map(({ name }) => name);
 }

@@ -1,4 +1,4 @@
-// kafkajs's admin over the client's. The client repeats what may succeed later by itself.
+// Implements the KafkaJS admin on top of the Moldau admin client, which retries retriable errors itself.
 
 import { alterConfigs, describeConfigs } from './admin-configs.ts';
 import { createAcls, deleteAcls, describeAcls } from './admin-acls.ts';
@@ -42,13 +42,13 @@ export function createAdmin(config: KafkaConfig, options: AdminConfig, logger: L
   const link = new ClientLink({ config, ...options, logger, what: 'admin client' });
   const instrumentation = new Instrumentation(EVENTS, 'admin', logger);
   const network = new NetworkEvents(instrumentation, EVENTS, config.clientId ?? 'kafkajs');
-  /** Of kafkajs's calls, all but `connect` and `disconnect` work without having been connected: they connect. */
+  /** Connects if necessary, because KafkaJS admin methods work without a prior `connect`. */
   const ask = async <T>(call: (client: ClientLink['client']) => Promise<T>): Promise<T> => {
     try {
       await link.connect();
       return await call(link.client);
     } catch (error) {
-      // What a broker answered is told as it is, as kafkajs's admin does: programs look at `type`.
+      // Throw broker errors unwrapped, as the KafkaJS admin does, because applications check their `type`.
       const answer = asKafkaJSError(error);
       if (answer instanceof KafkaJSProtocolError) throw answer;
       throw asFinalError(error, link.retry.retries, link.retry.initialRetryTime);

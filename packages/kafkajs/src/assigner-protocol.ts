@@ -1,13 +1,13 @@
-// What members of a group tell each other, in the layout that kafkajs's `AssignerProtocol` reads and writes:
+// The consumer protocol messages, in the format of KafkaJS's `AssignerProtocol`:
 //
 //   MemberMetadata    version int16 | topics [string] | user data bytes
 //   MemberAssignment  version int16 | [topic string | partitions [int32]] | user data bytes
 //
-// What later versions add at the end is not read.
+// Fields that later versions append are ignored.
 
 import { Reader, Writer } from '@moldau/protocol';
 
-/** What is written may leave the user data out. */
+/** `userData` is optional when encoding. */
 type Writable<T> = T extends { userData: Buffer } ? Omit<T, 'userData'> & { userData?: Buffer } : T;
 
 export interface ISerializer<T> {

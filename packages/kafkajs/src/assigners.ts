@@ -1,10 +1,11 @@
-// Who divides the partitions of a group, as kafkajs has it: a function that makes an assigner, of which the leader of the group asks the first that all
-// members have.
+// Adapts KafkaJS partition assigners to the client's assignors. The group leader runs the first assigner that
+// all members support.
 //
-//   PartitionAssigners.roundRobin   the client's own of the same name on the wire ("RoundRobinAssigner") and the same bytes: members of both libraries share groups
-//   any other                       is asked through the client (`assignors` of its consumer), in kafkajs's words and bytes
+// - `PartitionAssigners.roundRobin` maps to the client's built-in "RoundRobinAssigner". It has the same name
+//   and wire format, so members of both libraries can share a group.
+// - Any other assigner is wrapped as a custom assignor and called with KafkaJS's arguments and encoding.
 //
-// Must stay true: a member gets only partitions of topics that it subscribed to.
+// Invariant: a member is assigned only partitions of topics that it subscribed to.
 
 import type { Kafka as Client, OwnAssignor, TopicPartition } from '@moldau/client';
 
@@ -26,19 +27,24 @@ export type Assigner = {
   protocol(subscription: { topics: string[] }): GroupState;
 };
 
-/** kafkajs hands its own connections to an assigner; here there is `findTopicPartitionMetadata(topic)` of them, which is what assigners need. */
+/**
+ * KafkaJS passes its internal cluster object to assigners. This one provides only
+ * `findTopicPartitionMetadata(topic)`, which is what assigners need.
+ */
 // oxlint-disable-next-line typescript/no-explicit-any -- applications have written kafkajs's type, of which most is not there.
 export type Cluster = any;
 
 export type PartitionAssigner = (config: { cluster: Cluster; groupId: string; logger: Logger }) => Assigner;
 
-/** The name of kafkajs's assigner in JoinGroup. */
+/** The protocol name of KafkaJS's assigner in JoinGroup. */
 export const ROUND_ROBIN = 'RoundRobinAssigner';
 
 const { MemberMetadata, MemberAssignment } = AssignerProtocol;
 const NO_DATA = Buffer.alloc(0);
 
-/** For assigners that build on it; a consumer takes the client's own instead. */
+/**
+ * Exists for custom assigners that delegate to it. A consumer uses the client's built-in assignor instead.
+ */
 const roundRobin: PartitionAssigner = ({ cluster }) => ({
   name: ROUND_ROBIN,
   version: 0,
@@ -69,13 +75,13 @@ type FindPartitions = (topic: string) => PartitionMetadata[];
 export interface AssignerSurroundings {
   readonly groupId: string;
   readonly logger: Logger;
-  /** Of the consumer, while it is connected. */
+  /** Returns the consumer's client. Valid only while it is connected. */
   readonly client: () => Client;
-  /** What the consumer subscribed to. */
+  /** Returns the subscribed topics. */
   readonly topics: () => string[];
 }
 
-/** kafkajs's assigners as the client's consumer takes them. */
+/** Converts KafkaJS assigners to the client's `assignors` option. */
 export function assignorsFor(
   assigners: readonly PartitionAssigner[] | undefined,
   around: AssignerSurroundings,
@@ -96,7 +102,7 @@ function ownAssignor(assigner: Assigner, around: AssignerSurroundings): OwnAssig
   const { name, version } = assigner;
   return {
     name,
-    /** Asked for in every JoinGroup, as kafkajs does. */
+    /** Evaluated for every JoinGroup, as in KafkaJS. */
     get userData(): Uint8Array {
       const { metadata } = assigner.protocol({ topics: around.topics() });
       return MemberMetadata.decode(metadata)?.userData ?? NO_DATA;
@@ -131,7 +137,7 @@ const partitionsOf = (assignment: Assignment): TopicPartition[] =>
     partitions.map((partition) => ({ topic, partition })),
   );
 
-/** Partitions by topic, as kafkajs tells a member's assignment. */
+/** Groups partitions by topic, which is how KafkaJS reports an assignment. */
 export function assignmentByTopic(
   partitions: Iterable<{ readonly topic: string; readonly partition: number }>,
 ): Assignment {

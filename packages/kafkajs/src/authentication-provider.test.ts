@@ -6,7 +6,7 @@ import { createLogger, logLevel } from './logger.ts';
 
 const logger = createLogger({ level: logLevel.NOTHING });
 
-/** As in kafkajs's documentation. */
+/** The request and response helpers from the KafkaJS documentation. */
 const request = (says: string): { encode: () => Buffer } => ({
   encode: () => {
     const bytes = Buffer.alloc(4 + Buffer.byteLength(says));

@@ -1,12 +1,14 @@
-// A mechanism of the application's own as kafkajs has it, a function that calls `saslAuthenticate` for each of its messages, as the client has it: a
-// first message, and one for each answer of the broker.
+// Adapts a KafkaJS custom SASL mechanism to the client. A KafkaJS provider calls `saslAuthenticate` once per
+// message. The client instead asks for a first message, then for one more after each broker challenge.
 //
 //   authenticate() ──saslAuthenticate(request)──> first, next ──> broker
-//        ^───────── response of the request <──decode, parse── answer
+//        ^───────── parsed response <──decode, parse── challenge
 //
-// kafkajs's requests begin with their length (int32), and answers are given to them with theirs.
+// In KafkaJS, both requests and responses have an int32 length prefix.
 //
-// Must stay true: when `authenticate` throws, the login fails with what it threw; `saslAuthenticate` is called for one message at a time.
+// Invariants:
+// - If `authenticate` throws, authentication fails with that error.
+// - `saslAuthenticate` is called for one message at a time.
 
 import type { CustomLogin, SaslExchange } from '@moldau/client';
 
@@ -32,7 +34,7 @@ export type AuthenticationProviderArgs = {
   saslAuthenticate: <ParseResult>(args: SaslAuthenticateArgs<ParseResult>) => Promise<ParseResult | void>;
 };
 
-/** A mechanism of the application's own. */
+/** A custom SASL mechanism. */
 export type Mechanism = {
   mechanism: string;
   authenticationProvider: (args: AuthenticationProviderArgs) => Authenticator;
@@ -40,7 +42,7 @@ export type Mechanism = {
 
 const LENGTH_BYTES = 4;
 
-/** As the client wants it. */
+/** Converts a custom mechanism to the client's SASL options. */
 export function customLogin({ mechanism, authenticationProvider }: Mechanism, logger: Logger): CustomLogin {
   const name = mechanism.toUpperCase();
   return {
@@ -59,7 +61,9 @@ export function customLogin({ mechanism, authenticationProvider }: Mechanism, lo
   };
 }
 
-/** kafkajs's `aws`: for brokers with STACK's login module for AWS IAM. Amazon MSK does not know it. */
+/**
+ * KafkaJS's `aws` mechanism, for brokers with STACK's AWS IAM login module. Amazon MSK does not support it.
+ */
 export function awsLogin(options: {
   readonly authorizationIdentity: string;
   readonly accessKeyId: string;

@@ -1,7 +1,9 @@
-// Commits of what is resolved, one at a time; whoever asks while one is under way gets the next one, with everyone else who asked.
+// Commits resolved offsets, one commit at a time. Calls made while a commit is in flight share the next
+// commit.
 //
-// Must stay true: an offset that could not be committed stays uncommitted and goes with the next commit; a failed automatic commit disturbs no
-// processing.
+// Invariants:
+// - An offset whose commit fails stays uncommitted and is included in the next commit.
+// - A failed auto-commit does not interrupt processing.
 
 import type { Consumer as ClientConsumer } from '@moldau/client';
 
@@ -24,7 +26,7 @@ export class AutomaticCommits {
     this.#hooks = hooks;
   }
 
-  /** Resolves when what is resolved now is committed, or could not be. */
+  /** Resolves when the currently resolved offsets have been committed, or the commit has failed. */
   commit(): Promise<void> {
     if (this.#current === undefined) return (this.#current = this.#run());
     this.#following ??= this.#current.then(() => {

@@ -4,7 +4,10 @@ import { describe, it } from 'node:test';
 import { BatchSchedule } from './batch-schedule.ts';
 import type { BatchWork } from './batch-work.ts';
 
-/** A schedule whose works are named, begin and end by hand, and say so. */
+/**
+ * Creates a scheduler with named batches that the test finishes manually. Starts and drops are recorded in
+ * `events`.
+ */
 function scheduled(slots: number): {
   schedule: BatchSchedule;
   said: string[];

@@ -1,13 +1,14 @@
-// When which batch is processed: some at once, the others wait.
+// Schedules batches on a fixed number of concurrent slots.
 //
-//            ┌──────────── slot free ───────────┐
-//   add ──> ready                              in work ──> over
-//            ├──> paused ──resumed──> ready ────┘
-//   addLater ──pause──> ready
+//   add ──> ready ──slot free──> running ──> finished
+//    ├────> paused ──resumed──> ready
+//   addLater ──delay──> ready
 //
-// Must stay true: never more in work than there are slots, and one of a partition at a time (behind a seek the batch of before it may still be in
-// work); what waits takes no slot; what is dropped is never processed; after `stop` nothing
-// begins.
+// Invariants:
+// - At most `slots` batches run at a time.
+// - At most one batch per partition runs at a time. After a seek, the previous batch may still be running.
+// - A waiting batch uses no slot, and a dropped batch is never processed.
+// - No batch starts after `stop`.
 
 import type { BatchWork } from './batch-work.ts';
 
@@ -15,7 +16,7 @@ export interface ScheduleHooks {
   /** Never rejects. */
   readonly process: (work: BatchWork) => Promise<void>;
   readonly isPaused: (work: BatchWork) => boolean;
-  /** It waited, and will not be processed. */
+  /** Called for a waiting batch that will not be processed. */
   readonly dropped: (work: BatchWork) => void;
 }
 
@@ -45,7 +46,7 @@ export class BatchSchedule {
     else this.#ready.push(work);
   }
 
-  /** `pause`: ms. */
+  /** Adds the batch after `delayMs`. */
   addLater(work: BatchWork, pause: number): void {
     if (this.#stopped) {
       this.#hooks.dropped(work);
@@ -58,7 +59,7 @@ export class BatchSchedule {
     this.#later.set(work, timer);
   }
 
-  /** Whatever is not paused any more goes on. */
+  /** Schedules the batches that are no longer paused. */
   resumed(): void {
     const resumed = [...this.#paused].filter((work) => !this.#hooks.isPaused(work));
     for (const work of resumed) {
@@ -67,7 +68,7 @@ export class BatchSchedule {
     }
   }
 
-  /** What waits and `matches` is dropped. What is in work is left alone. */
+  /** Drops the waiting batches that match. Running batches are not affected. */
   drop(matches: (work: BatchWork) => boolean): void {
     const waiting = [...this.#ready, ...this.#paused, ...this.#later.keys()];
     for (const work of waiting.filter(matches)) {
@@ -80,12 +81,12 @@ export class BatchSchedule {
     }
   }
 
-  /** Resolves when another batch could begin at once, or nothing begins any more. */
+  /** Resolves when a slot is free or the scheduler has stopped. */
   async room(): Promise<void> {
     while (!this.#stopped && this.#slots === 0) await new Promise<void>((resolve) => (this.#room = resolve));
   }
 
-  /** Resolves when those that are in work now, and match, are over. */
+  /** Resolves when the matching batches that are running now have finished. */
   async over(matches: (work: BatchWork) => boolean = () => true): Promise<void> {
     const theirs = [...this.#working].filter(([work]) => matches(work));
     await Promise.all(theirs.map(([, working]) => working));

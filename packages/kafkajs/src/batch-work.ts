@@ -1,10 +1,12 @@
-// The processing of one batch of one partition by the application's `eachMessage` or `eachBatch`, and how far it came.
+// Runs the application's `eachMessage` or `eachBatch` for one batch of one partition, and tracks its
+// progress.
 //
-//     records   r0 r1 r2 | r3 r4          next: where to go on, whatever ends the work
-//               resolved   not
+//     records   r0 r1 r2 | r3 r4          next: the offset to resume from, however processing ends
+//               resolved   unresolved
 //
-// Must stay true: `next` moves only with what the application has processed; once the work is stale (another position was sought, the partition lost)
-// nothing of it counts any more.
+// Invariants:
+// - `next` advances only past records that the application has processed.
+// - Once the batch is stale (after a seek or a lost partition), its progress is ignored.
 
 import { processChannel } from '@moldau/client/diagnostics/channels.ts';
 
@@ -17,7 +19,7 @@ import { parseOffset, type OffsetsByTopicPartition, type Offsets } from './offse
 
 const REBALANCE_IN_PROGRESS = 27;
 
-/** What the work needs of its run. */
+/** The parts of the consumer run that a batch needs. */
 export interface WorkHost {
   readonly running: boolean;
   readonly clientId: string;
@@ -25,7 +27,7 @@ export interface WorkHost {
   readonly eachBatchAutoResolve: boolean;
   isPaused(topic: string, partition: number): boolean;
   pause(topic: string, partition: number): () => void;
-  /** Everything before `next` is processed. */
+  /** Reports that all offsets before `next` are processed. */
   resolved(work: BatchWork, next: number, messages: number): void;
   commitIfNecessary(): Promise<void>;
   commit(offsets: Offsets): Promise<void>;
@@ -36,10 +38,10 @@ export class BatchWork {
   readonly taken: BytesTaken;
   readonly #host: WorkHost;
   readonly #last: number;
-  /** Where to go on. */
+  /** The offset to resume from. */
   next: number;
   stale = false;
-  /** The group wants the partition back. */
+  /** True once the partition is being revoked. */
   revoking = false;
 
   constructor(taken: BytesTaken, host: WorkHost) {
@@ -53,7 +55,9 @@ export class BatchWork {
     return this.next === this.taken.nextOffset;
   }
 
-  /** What is left of the batch; undefined: the application went elsewhere than into it. */
+  /**
+   * Returns the unprocessed remainder, or undefined if the application resolved an offset outside the batch.
+   */
   rest(): BatchWork | undefined {
     const records = this.taken.records.filter(({ offset }) => offset >= this.next);
     const inside = this.next >= this.taken.records[0]!.offset && records.length > 0;
@@ -63,7 +67,7 @@ export class BatchWork {
     return rest;
   }
 
-  /** @throws what the application throws */
+  /** @throws any error from the handler */
   async eachMessage(handler: EachMessageHandler): Promise<void> {
     const { topic, partition } = this.taken.partition;
     const heartbeat = (): Promise<void> => this.#heartbeat();
@@ -78,7 +82,7 @@ export class BatchWork {
     }
   }
 
-  /** @throws what the application throws */
+  /** @throws any error from the handler */
   async eachBatch(handler: EachBatchHandler): Promise<void> {
     const { topic, partition } = this.taken.partition;
     await handler({
@@ -97,7 +101,10 @@ export class BatchWork {
     if (this.#host.eachBatchAutoResolve) this.#resolve(this.#last);
   }
 
-  /** As `run` of the client does it: a span of each message, for who listens (@moldau/otel). */
+  /**
+   * Publishes a span for each message to the diagnostics channel that @moldau/otel subscribes to, as the
+   * client's `run` does.
+   */
   #traced(record: BytesTaken['records'][number], call: () => Promise<void>): Promise<void> {
     const { clientId, groupId: group } = this.#host;
     const { topic, partition, offset, key, value, headers } = record;
@@ -105,7 +112,7 @@ export class BatchWork {
     return processChannel.tracePromise(async () => await call(), context);
   }
 
-  /** Whether the error only says what this work was told before: that its partition goes. */
+  /** Returns true if the error only reports the rebalance that has already revoked this batch's partition. */
   isRebalance(error: unknown): boolean {
     return (
       (this.revoking || this.stale) &&
@@ -116,14 +123,17 @@ export class BatchWork {
 
   #resolve(offset: number, messages?: number): void {
     if (this.stale) return;
-    // Behind the last record lie markers of transactions, which nobody else will resolve.
+    // Also skip any transaction markers after the last record, which the application cannot resolve.
     const next = offset === this.#last ? this.taken.nextOffset : offset + 1;
     const count = messages ?? Math.max(0, next - this.next);
     this.next = next;
     this.#host.resolved(this, next, count);
   }
 
-  /** The client sends heartbeats by itself; kafkajs's applications learn here that their partition goes. @throws REBALANCE_IN_PROGRESS */
+  /**
+   * The client sends heartbeats in the background. This only reports a revocation, as KafkaJS applications
+   * expect. @throws REBALANCE_IN_PROGRESS
+   */
   async #heartbeat(): Promise<void> {
     if (this.revoking || this.stale) {
       if (this.taken.partition.signal.aborted || this.revoking) throw answered(REBALANCE_IN_PROGRESS);

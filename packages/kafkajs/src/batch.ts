@@ -1,4 +1,4 @@
-// A batch as `eachBatch` gets it.
+// The batch that `eachBatch` receives.
 
 import type { TakenRecords } from '@moldau/client';
 
@@ -12,15 +12,15 @@ export type Batch = {
   isEmpty(): boolean;
   firstOffset(): string | null;
   lastOffset(): string;
-  /** How many messages of the partition are behind the last of the batch. */
+  /** The number of messages in the partition after the batch's last message. */
   offsetLag(): string;
-  /** How many are behind its first. */
+  /** The number of messages in the partition after the batch's first message. */
   offsetLagLow(): string;
 };
 
 export type BytesTaken = TakenRecords<Parameters<typeof incomingMessage>[0]>;
 
-/** Never empty: the client hands out no batch without records. */
+/** The batch is never empty, because batches without records are not delivered. */
 export function batchOf(taken: BytesTaken): Batch {
   const { topic, partition } = taken.partition;
   const { highWatermark, nextOffset } = taken;
@@ -32,7 +32,7 @@ export function batchOf(taken: BytesTaken): Batch {
     messages: taken.records.map(incomingMessage),
     isEmpty: () => false,
     firstOffset: () => String(first),
-    // Markers of transactions and removed records that follow belong to it, as in kafkajs.
+    // As in KafkaJS, trailing transaction markers and compacted offsets count as part of the batch.
     lastOffset: () => String(nextOffset - 1),
     offsetLag: () => String(highWatermark - nextOffset),
     offsetLagLow: () => String(highWatermark - 1 - first),

@@ -1,9 +1,12 @@
-// The connection that a producer, a consumer or an admin has for itself: there from `connect` to `disconnect`, and again after another `connect`.
+// The client connection owned by one producer, consumer or admin. It exists from `connect` to `disconnect`
+// and can be reopened.
 //
-//   disconnected ──connect──> connecting ──a broker answered──> connected ──disconnect──> disconnected
-//                                  └── all tries failed ──> disconnected
+//   disconnected ──connect──> connecting ──a broker responded──> connected ──disconnect──> disconnected
+//                                  └── all attempts failed ──> disconnected
 //
-// Must stay true: whoever connects while a connection is being made shares it; after `disconnect` nothing of it is left open.
+// Invariants:
+// - Concurrent `connect` calls share one connection attempt.
+// - Nothing stays open after `disconnect`.
 
 import { connect, type Kafka as Client, type KafkaError } from '@moldau/client';
 
@@ -18,14 +21,14 @@ export interface LinkOptions {
   readonly retry?: RetryOptions | undefined;
   readonly metadataMaxAge?: number | undefined;
   readonly logger: Logger;
-  /** 'producer', as errors name it. */
+  /** The owner's name for error messages, such as 'producer'. */
   readonly what: string;
 }
 
 export class ClientLink {
   readonly #options: LinkOptions;
   readonly retry: RetrySettings;
-  /** ms for one request. */
+  /** In ms. */
   readonly requestTimeout: number;
   #client: Client | undefined;
   #connecting: Promise<Client> | undefined;
@@ -36,7 +39,7 @@ export class ClientLink {
     this.requestTimeout = requestTimeout(options.config);
   }
 
-  /** @throws KafkaJSError: it is not connected */
+  /** @throws KafkaJSError if it is not connected */
   get client(): Client {
     if (this.#client !== undefined) return this.#client;
     throw new KafkaJSError(`The ${this.#options.what} is disconnected`);
@@ -104,7 +107,7 @@ async function options(given: LinkOptions): ReturnType<typeof connectOptions> {
 
 const mayPass = (error: KafkaError): boolean => error.retriable || error.code === 'TIMED_OUT';
 
-/** Not reached in time: why the last connection failed says more than that time was over. */
+/** After a timeout, prefer the last connection error, which is more informative. */
 function connectionReason(error: KafkaError): unknown {
   const cause = error.cause as KafkaError | undefined;
   return error.code === 'TIMED_OUT' && cause?.code === 'CONNECTION_FAILED' ? cause : error;

@@ -1,4 +1,4 @@
-// kafkajs's consumer as its applications see it.
+// The public types of the KafkaJS consumer.
 
 import type { PartitionAssigner } from './assigners.ts';
 import type { Batch } from './batch.ts';
@@ -30,33 +30,33 @@ import type {
 import type { ConnectEvent, DisconnectEvent } from './producer-api.ts';
 import type { RetryOptions } from './retry.ts';
 
-/** Times in ms, sizes in bytes. */
+/** Times are in ms and sizes in bytes. */
 export interface ConsumerConfig {
   groupId: string;
-  /** In order of preference. Default `[PartitionAssigners.roundRobin]`. */
+  /** In order of preference. Default: `[PartitionAssigners.roundRobin]`. */
   partitionAssigners?: PartitionAssigner[];
-  /** Default 300,000. */
+  /** Default: 300,000 ms. */
   metadataMaxAge?: number;
-  /** Default 30,000. */
+  /** Default: 30,000 ms. */
   sessionTimeout?: number;
-  /** Default 60,000. */
+  /** Default: 60,000 ms. */
   rebalanceTimeout?: number;
-  /** Default 3,000. */
+  /** Default: 3,000 ms. */
   heartbeatInterval?: number;
-  /** Default 1 MiB. */
+  /** Default: 1 MiB. */
   maxBytesPerPartition?: number;
-  /** Default 1. */
+  /** Default: 1 byte. */
   minBytes?: number;
-  /** Default 10 MiB. */
+  /** Default: 10 MiB. */
   maxBytes?: number;
-  /** Default 500. */
+  /** Default: 500 ms (KafkaJS: 5,000 ms). */
   maxWaitTimeInMs?: number;
   retry?: RetryOptions & { restartOnFailure?: (err: Error) => Promise<boolean> };
-  /** Default true. */
+  /** Default: true. */
   allowAutoTopicCreation?: boolean;
-  /** Not used. */
+  /** Ignored. */
   maxInFlightRequests?: number;
-  /** Default false. */
+  /** Default: false. */
   readUncommitted?: boolean;
   rackId?: string;
 }
@@ -65,9 +65,12 @@ export interface EachMessagePayload {
   topic: string;
   partition: number;
   message: KafkaMessage;
-  /** The client sends heartbeats by itself. @throws KafkaJSProtocolError REBALANCE_IN_PROGRESS: the partition is about to go */
+  /**
+   * Not required, because heartbeats are sent in the background. @throws KafkaJSProtocolError
+   * REBALANCE_IN_PROGRESS if the partition is being revoked
+   */
   heartbeat: () => Promise<void>;
-  /** Of this partition; what it returns resumes. */
+  /** Pauses this partition and returns a function that resumes it. */
   pause: () => () => void;
 }
 
@@ -88,13 +91,13 @@ export type EachBatchHandler = (payload: EachBatchPayload) => Promise<void>;
 export type EachMessageHandler = (payload: EachMessagePayload) => Promise<void>;
 
 export type ConsumerRunConfig = {
-  /** Default true. */
+  /** Default: true. */
   autoCommit?: boolean;
   autoCommitInterval?: number | null;
   autoCommitThreshold?: number | null;
-  /** Default true. */
+  /** Default: true. */
   eachBatchAutoResolve?: boolean;
-  /** Default 1. */
+  /** Default: 1. */
   partitionsConsumedConcurrently?: number;
   eachBatch?: EachBatchHandler;
   eachMessage?: EachMessageHandler;

@@ -1,4 +1,4 @@
-// kafkajs's events of a consumer: their names, and what they carry.
+// The names and payloads of the KafkaJS consumer events.
 
 import type { InstrumentationEvent } from './instrumentation.ts';
 import type { TopicOffsets } from './offsets.ts';

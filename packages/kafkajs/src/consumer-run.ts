@@ -1,12 +1,15 @@
-// One run of a consumer, from `run` to `stop` or a crash: takes batches from the client's consumer, has the application process them, and sees to it that what
-// failed comes again.
+// One run of a consumer, from `run` until `stop` or a crash. It takes batches from the client's consumer,
+// passes them to the application's handler, and retries failed messages.
 //
 //   take ──> hold the partition ──> eachMessage / eachBatch ──> done ──> release
-//                                        └ threw ──> back to the message that failed ──pause──> release
-//                                                            └ too often ──> crash
+//                                        └ threw ──> back off, retry from the failed message
+//                                                            └ retries exhausted ──> crash
 //
-// Must stay true: one batch of a partition at a time, at most `concurrency` in all; a partition that is given up is waited for and committed first;
-// after `stop` nothing of the application is called any more.
+// Invariants:
+// - At most one batch per partition is processed at a time, and at most `partitionsConsumedConcurrently`
+//   overall.
+// - Before a partition is revoked, its running batch is awaited and committed.
+// - No handler is called after `stop`.
 
 import type { OwnedPartition, RecordSource } from '@moldau/client';
 import { waitAtMost } from '@moldau/client/cluster/close-options.ts';
@@ -32,13 +35,14 @@ import {
 import { retryPause } from './retry.ts';
 import { StartOffsets } from './start-offsets.ts';
 
-/** Records of a batch, at most. */
 const MAX_BATCH = 5_000;
 
-/** ms for the last commit. What it does not get through is read again by whoever has the partition next. */
+/**
+ * Timeout of the final commit. Offsets that it fails to commit are reprocessed by the partition's next owner.
+ */
 const LAST_COMMIT = 5_000;
 
-/** Errors of a program, which no other try makes good. */
+/** Programming errors, which a retry cannot fix. */
 const UNRECOVERABLE = ['RangeError', 'ReferenceError', 'SyntaxError', 'TypeError'];
 
 export class ConsumerRun implements WorkHost {
@@ -50,11 +54,11 @@ export class ConsumerRun implements WorkHost {
   readonly #commits: AutomaticCommits;
   readonly #starts: StartOffsets;
   readonly #stopping = new AbortController();
-  /** Aborted behind the last commit: where a group begins is still looked for while it stops. */
+  /** Aborted after the final commit. Start offsets are still being resolved while the run stops. */
   readonly #stopped = new AbortController();
   readonly #keeping = new Set<Promise<void>>();
   readonly #schedule: BatchSchedule;
-  /** Failures in a row, by partition. */
+  /** Consecutive failures per partition. */
   readonly #failures = new Map<string, number>();
   #loop: Promise<void> = Promise.resolve();
 
@@ -103,7 +107,10 @@ export class ConsumerRun implements WorkHost {
     this.#loop = this.#takeAndWork();
   }
 
-  /** Partitions came of which the group may have committed nothing. `placed`: when they have been put where they begin. */
+  /**
+   * Commits the start offsets of newly assigned partitions that have no committed offset. `positioned`
+   * resolves once the partitions are at their start positions.
+   */
   keepStarts(partitions: readonly TopicPartition[], placed: Promise<void>): void {
     if (!this.#automatic) return;
     const { signal } = this.#stopped;
@@ -117,7 +124,7 @@ export class ConsumerRun implements WorkHost {
     this.#keeping.add(keeping);
   }
 
-  /** Lets what is in work end, and commits. */
+  /** Waits for running batches, then commits. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     this.#schedule.stop();
@@ -132,7 +139,10 @@ export class ConsumerRun implements WorkHost {
     this.#stopped.abort();
   }
 
-  /** The partition is read from elsewhere: what is in work of it counts no more. `offset`: undefined where only the broker knows it. */
+  /**
+   * Called after a seek. Marks the partition's running batch as stale. `offset` is undefined for a seek to
+   * earliest or latest.
+   */
   moved(at: TopicPartition, offset: number | undefined): void {
     this.#makeStale([at]);
     this.#starts.forget([at]);
@@ -148,7 +158,7 @@ export class ConsumerRun implements WorkHost {
     return this.#around.paused.has(topic, partition);
   }
 
-  /** Fewer partitions are paused than before. */
+  /** Called after partitions have been resumed. */
   resumed(): void {
     this.#schedule.resumed();
   }
@@ -170,7 +180,7 @@ export class ConsumerRun implements WorkHost {
     if (this.#due()) await this.#commits.commit();
   }
 
-  /** Commits these, or (an empty list) all that is resolved. @throws KafkaError */
+  /** Commits the given offsets, or all resolved offsets if the list is empty. @throws KafkaError */
   async commit({ topics }: Offsets): Promise<void> {
     const given = topics.flatMap(({ topic, partitions }) =>
       partitions.map(({ partition, offset, ...more }) => {
@@ -203,7 +213,7 @@ export class ConsumerRun implements WorkHost {
         await this.#schedule.room();
         const taken = await this.#source.take(MAX_BATCH, signal);
         if (taken === undefined) return;
-        // A seek while it was on its way here: it comes again, from where it was sought to.
+        // A seek happened after this batch was fetched. Drop it; fetching resumes at the new position.
         if (taken.partition.signal.aborted) continue;
         this.#starts.taken(taken.partition, taken.records[0]?.offset ?? taken.nextOffset);
         this.#source.hold(taken.partition);
@@ -246,12 +256,12 @@ export class ConsumerRun implements WorkHost {
     }
   }
 
-  /** What is left of a batch comes again, after `pause` ms; else the partition is free for what follows. */
+  /** Reschedules the rest of the batch after `delayMs`, or releases the partition for the next batch. */
   #goOn(work: BatchWork, pause: number): void {
     const { partition, nextOffset } = work.taken;
     const rest = work.finished || work.stale || work.revoking ? undefined : work.rest();
     if (rest !== undefined) {
-      // Never at once: a handler that returns with nothing done would be called without end, and nothing else of the process.
+      // Always use a timer. A handler that resolves nothing would otherwise starve the event loop.
       this.#schedule.addLater(rest, pause);
       return;
     }
@@ -297,7 +307,7 @@ export class ConsumerRun implements WorkHost {
       deadline.addEventListener('abort', () => resolve(), { once: true }),
     );
     await Promise.race([this.#schedule.over(theirs), late]);
-    // Who is too late has lost the partitions: what it still does counts no more.
+    // Batches that missed the deadline have lost their partitions, so their progress is ignored.
     for (const work of this.#schedule.working) if (theirs(work)) work.stale = true;
     if (this.#automatic && !deadline.aborted) await Promise.race([this.#commits.commit(), late]);
     this.#ledger.forget(partitions);
@@ -313,7 +323,7 @@ export class ConsumerRun implements WorkHost {
     instrumentation.emit(CONSUMER_EVENTS.REBALANCING, { groupId, memberId });
   }
 
-  /** What was taken of these counts no more. */
+  /** Marks running batches of these partitions as stale and drops waiting ones. */
   #makeStale(partitions: readonly TopicPartition[]): void {
     const keys = new Set(partitions.map(({ topic, partition }) => `${topic}:${partition}`));
     const theirs = ({ taken: { partition } }: BatchWork): boolean =>

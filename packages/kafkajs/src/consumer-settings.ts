@@ -1,4 +1,4 @@
-// kafkajs's options of a consumer as the client's, with kafkajs's defaults.
+// Converts the KafkaJS consumer config to the client's options, with KafkaJS's defaults.
 
 import type { CommonConsumerOptions } from '@moldau/client/consumer/consumer-options.ts';
 
@@ -8,7 +8,10 @@ import { KafkaJSNonRetriableError } from './errors.ts';
 const MIB = 1024 * 1024;
 const DEFAULT_SESSION_TIMEOUT = 30_000;
 const DEFAULT_HEARTBEAT_INTERVAL = 3_000;
-/** Not kafkajs's 5,000: a position that was sought is fetched when the fetch before it has been answered. */
+/**
+ * KafkaJS uses 5,000. A lower value makes seeks faster, because the new position is fetched only after the
+ * pending fetch returns.
+ */
 const DEFAULT_MAX_WAIT = 500;
 
 /** @throws KafkaJSNonRetriableError */
@@ -23,7 +26,10 @@ export function checkConsumerConfig(config: ConsumerConfig): void {
     );
 }
 
-/** Offsets are committed by the run, not by the client's consumer. The classic protocol: members of kafkajs may be in the same group. */
+/**
+ * The run commits offsets, so the client's auto-commit is off. The classic group protocol lets KafkaJS
+ * members join the same group.
+ */
 export function consumerOptions(config: ConsumerConfig): Omit<CommonConsumerOptions, 'assignors'> {
   return {
     group: config.groupId,

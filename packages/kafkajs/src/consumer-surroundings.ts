@@ -1,5 +1,3 @@
-// What a run of a consumer has around it.
-
 import type { Consumer as ClientConsumer } from '@moldau/client';
 import type { Clock } from '@moldau/runtime';
 
@@ -15,7 +13,7 @@ export interface RunSurroundings {
   readonly clock: Clock;
   readonly clientId: string;
   readonly groupId: string;
-  /** On whose behalf handlers are called. */
+  /** The consumer on whose behalf handlers run. */
   readonly owner: object;
   readonly logger: Logger;
   readonly instrumentation: Instrumentation;
@@ -23,6 +21,6 @@ export interface RunSurroundings {
   readonly paused: PausedPartitions;
   pause(selections: readonly TopicSelection[]): void;
   resume(selections: readonly TopicSelection[]): void;
-  /** The run has ended by itself: it has to be stopped, and perhaps another be begun. */
+  /** Called when the run has failed. The consumer must stop it, and may start a new one. */
   crashed(error: Error): void;
 }

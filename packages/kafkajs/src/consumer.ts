@@ -1,10 +1,13 @@
-// kafkajs's consumer: what is called on it, and its life over runs and crashes. Each run has a consumer of the client's for itself.
+// The KafkaJS consumer: its methods and its lifecycle across runs and crashes. Each run has its own client
+// consumer.
 //
 //   idle ──run──> joining ──> running ──stop──> idle
 //    ^                           │ crash
-//    └──(no restart)── disconnected ──pause──> joining …
+//    └──(no restart)── disconnected ──backoff──> joining …
 //
-// Must stay true: at most one run at a time; after `stop` or `disconnect` nothing starts again by itself.
+// Invariants:
+// - At most one run is active at a time.
+// - The consumer never restarts after `stop` or `disconnect`.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -43,10 +46,12 @@ import {
 import { checkSelections, PausedPartitions, type TopicSelection } from './paused-partitions.ts';
 import { Subscriptions } from './subscriptions.ts';
 
-/** ms between two looks at whether the group has been joined. */
 const JOIN_LOOK = 20;
 
-/** ms to leave the group, after the last commit: together less than containers are given. */
+/**
+ * Timeout for leaving the group. Together with the final commit, it fits within a container's usual shutdown
+ * grace period.
+ */
 const LEAVING = 3_000;
 
 const NOT_RUNNING = 'Consumer group was not initialized, consumer#run must be called first';
@@ -73,14 +78,14 @@ export function createConsumer(config: KafkaConfig, options: ConsumerConfig, log
   };
 }
 
-/** A run and the client's consumer below it. */
+/** A run and its client consumer. */
 interface Running {
   readonly consumer: BytesConsumer;
   readonly run: ConsumerRun;
-  /** Sought before the group was joined. */
+  /** Seeks requested before the group was joined. */
   readonly sought: Map<string, TopicPartition & { readonly offset: number }>;
   joined: boolean;
-  /** ms since 1970: when this join began. */
+  /** When this join started, as a Unix timestamp in ms. */
   joining: number;
 }
 
@@ -139,7 +144,7 @@ class FacadeConsumer {
     if (this.#running !== undefined)
       throw new KafkaJSNonRetriableError('Cannot subscribe to topic while consumer is running');
     const names = this.#subscriptions.add(subscription);
-    // As in kafkajs, `connect` may be left out.
+    // As in KafkaJS, calling `connect` first is optional.
     if (!this.#link.connected) await this.connect();
     const { client } = this.#link;
     const autoCreate = this.#options.allowAutoTopicCreation ?? true;
@@ -152,7 +157,7 @@ class FacadeConsumer {
       return;
     }
     this.#config = config;
-    // Connected, it runs at once: a `seek` may follow without waiting.
+    // If already connected, start synchronously, so that `seek` can follow without awaiting `run`.
     if (!this.#link.connected) await this.connect();
     if (this.#running !== undefined) return;
     await this.#start();
@@ -240,7 +245,8 @@ class FacadeConsumer {
       ...consumerOptions(this.#options),
       assignors: this.#assignors,
       topics,
-      // Where it depends on the topic, those that begin at their end are put there when they come.
+      // If `fromBeginning` differs by topic, start at earliest and seek the other topics to latest on
+      // assignment.
       from: fromBeginning === false ? 'latest' : 'earliest',
       onRebalance: { assigned: (partitions) => this.#assigned(running, partitions) },
     }) as unknown as BytesConsumer;
@@ -263,13 +269,13 @@ class FacadeConsumer {
     await this.#joined(running);
   }
 
-  /** Resolves when the group has been joined, or it is no use to wait for it. */
+  /** Resolves when the group has been joined, or when the run has ended or failed. */
   async #joined(running: Running): Promise<void> {
     for (;;) {
       const { status, groupMetadata } = running.consumer;
       const { state } = status;
       if (this.#running !== running || state === 'failed' || state === 'closed') return;
-      // One that is stalled may never have got as far as its group.
+      // A stalled consumer may never have joined the group.
       const outside = state === 'stalled' && (groupMetadata?.generationId ?? -1) < 0;
       if (running.joined || (state !== 'idle' && state !== 'joining' && !outside)) break;
       await sleep(JOIN_LOOK);
@@ -293,13 +299,16 @@ class FacadeConsumer {
       if (atEnd.length > 0) placed = this.#startAtEnd(running, atEnd);
     }
     running.sought.clear();
-    // Who begins at the beginning passes over nothing.
+    // Starting at the earliest offset skips nothing, so no start offset needs to be committed.
     if (this.#subscriptions.fromBeginning !== true && partitions.length > 0)
       running.run.keepStarts(partitions, placed);
     this.#tellJoined(running);
   }
 
-  /** Those of them of which nothing is committed. They are not read until that is known. */
+  /**
+   * Seeks the partitions without a committed offset to latest. They are paused until the committed offsets
+   * are known.
+   */
   async #startAtEnd({ consumer }: Running, partitions: readonly TopicPartition[]): Promise<void> {
     consumer.pause(partitions);
     try {

@@ -1,18 +1,21 @@
-// The end of a consumer waits for its handlers. What a handler gets that calls for the end of its own consumer:
+// Stopping a consumer waits for its handlers, so a handler that stops its own consumer needs special
+// treatment:
 //
-//   void consumer.disconnect().then(exit)   the end itself, as in kafkajs: the handler goes on and returns, then all is committed
-//   await consumer.disconnect()             would wait for itself, as it does in kafkajs: it is let go after a moment, and the end follows when it has returned
+// - `void consumer.disconnect().then(exit)` works as in KafkaJS. The handler returns, everything is
+//   committed, and then the promise resolves.
+// - `await consumer.disconnect()` would deadlock, as it does in KafkaJS. Here the promise resolves after a
+//   grace period, and the consumer stops once the handler has returned.
 //
-// Nothing tells the two apart but that the handler is still in work after a while.
+// The two cases differ only in whether the handler is still running after the grace period.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { isProcessing, outsideOfHandlers } from '@moldau/client/consumer/processing-flow.ts';
 
-/** ms for which a handler is taken not to wait for the end. */
+/** A handler that is still running after this long is assumed to be awaiting the shutdown. */
 const PATIENCE = 1_000;
 
-/** Begins the `end` of `owner`, on whose behalf handlers are called. */
+/** Starts `stop` for the consumer `owner`, without deadlocking if one of its handlers is the caller. */
 export function endFromHandler(owner: object, end: () => Promise<void>): Promise<void> {
   const ending = outsideOfHandlers(end);
   return isProcessing(owner) ? Promise.race([ending, sleep(PATIENCE, undefined, { ref: false })]) : ending;

@@ -1,11 +1,12 @@
-// The client's errors as kafkajs's: what a program that was written for kafkajs looks at, with the client's own error as `cause`.
+// Converts the client's errors to the KafkaJS errors that applications check for. The original error is the
+// `cause`.
 //
-//   broker's answer, may not be repeated    KafkaJSProtocolError
-//   broker's answer, was repeated in vain   KafkaJSNumberOfRetriesExceeded, cause KafkaJSProtocolError
-//   no connection                           KafkaJSNumberOfRetriesExceeded, cause KafkaJSConnectionError
-//   no answer in time                       KafkaJSNumberOfRetriesExceeded, cause KafkaJSRequestTimeoutError
-//   credentials                             KafkaJSSASLAuthenticationError
-//   anything of the application             unchanged
+//   non-retriable broker error   KafkaJSProtocolError
+//   retries exhausted            KafkaJSNumberOfRetriesExceeded, cause KafkaJSProtocolError
+//   no connection                KafkaJSNumberOfRetriesExceeded, cause KafkaJSConnectionError
+//   request timeout              KafkaJSNumberOfRetriesExceeded, cause KafkaJSRequestTimeoutError
+//   authentication failure       KafkaJSSASLAuthenticationError
+//   application error            unchanged
 
 import { KafkaError } from '@moldau/client';
 
@@ -26,7 +27,7 @@ const CREDENTIALS = new Set([
   'ILLEGAL_SASL_STATE',
 ]);
 
-/** The error of one try. */
+/** Converts the error of a single attempt. */
 export function asKafkaJSError(error: unknown): unknown {
   if (!(error instanceof KafkaError)) return error;
   const { message, code, broker } = error;
@@ -55,7 +56,7 @@ export function asKafkaJSError(error: unknown): unknown {
   }
 }
 
-/** `ENOTFOUND`: what the system said, below all that the client says of it. */
+/** Returns the system error code, such as `ENOTFOUND`, at the root of the cause chain. */
 function systemCode(error: KafkaError): string | undefined {
   let cause: unknown = error;
   while (cause instanceof KafkaError) ({ cause } = cause);
@@ -63,7 +64,7 @@ function systemCode(error: KafkaError): string | undefined {
   return typeof code === 'string' ? code : undefined;
 }
 
-/** The error of a call that the client repeated as long as it was allowed to. */
+/** Converts the error of a call whose retries are exhausted. */
 export function asFinalError(error: unknown, retries: number, retryTime: number): unknown {
   if (!(error instanceof KafkaError)) return error;
   const mapped = asKafkaJSError(error);
@@ -71,7 +72,7 @@ export function asFinalError(error: unknown, retries: number, retryTime: number)
   return new KafkaJSNumberOfRetriesExceeded(mapped, { retryCount: retries, retryTime });
 }
 
-/** Kafka's name, number and words of an error, as the constructor of KafkaJSProtocolError takes them. */
+/** Creates the argument for the KafkaJSProtocolError constructor, with the error's name, code and message. */
 function protocolError(error: KafkaError): Error {
   return Object.assign(new Error(error.message), {
     type: error.code,
@@ -80,7 +81,7 @@ function protocolError(error: KafkaError): Error {
   });
 }
 
-/** Runs a call of the client; what it throws is kafkajs's. */
+/** Runs a client call and converts any error to a KafkaJS error. */
 export async function mapped<T>(call: () => Promise<T>): Promise<T> {
   try {
     return await call();
@@ -89,7 +90,7 @@ export async function mapped<T>(call: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Whether a consumer that crashed with this may do better when it starts again. */
+/** Returns true if restarting a consumer that crashed with this error might succeed. */
 export function mayHelp(error: Error): boolean {
   if (error.name === 'KafkaJSNumberOfRetriesExceeded') return true;
   let first: unknown = error;

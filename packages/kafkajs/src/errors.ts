@@ -1,12 +1,13 @@
-// The error classes of kafkajs, with its names and fields, so that `instanceof`, `error.name` and `error.type` go on working.
+// The KafkaJS error classes, with the same names and fields, so that `instanceof`, `error.name` and
+// `error.type` keep working.
 //
-//   KafkaJSError                     retriable unless told otherwise
-//     KafkaJSNonRetriableError       never helped by another try
-//       KafkaJSNumberOfRetriesExceeded   helped by another try perhaps; `cause` says by what it was stopped
-//     KafkaJSProtocolError           a broker's answer: `type` is Kafka's name, `code` its number
+//   KafkaJSError                           retriable by default
+//     KafkaJSNonRetriableError             a retry cannot help
+//       KafkaJSNumberOfRetriesExceeded     retries are exhausted; `cause` is the last error
+//     KafkaJSProtocolError                 a broker error; `type` is its name, `code` its number
 //     KafkaJSConnectionError, KafkaJSRequestTimeoutError, …
 
-/** What kafkajs accepts where an error is made: a text, or another error whose text is taken over. */
+/** Error constructors accept a message, or another error whose message is copied. */
 export type ErrorOrText = Error | string;
 
 export interface KafkaJSErrorMetadata {
@@ -22,7 +23,7 @@ export class KafkaJSError extends Error {
   override name = 'KafkaJSError';
   readonly retriable: boolean;
   readonly helpUrl?: string;
-  // As in kafkajs, there even when nothing is known: `cause` of Error itself would not be.
+  // Declared as a field so that, as in KafkaJS, the property exists even without a cause.
   override readonly cause?: Error;
 
   constructor(error: ErrorOrText, { retriable = true, cause }: KafkaJSErrorMetadata = {}) {
@@ -40,7 +41,7 @@ export class KafkaJSNonRetriableError extends KafkaJSError {
   }
 }
 
-/** What a broker answered with, as `new KafkaJSProtocolError({ type, code, retriable, message })` says it. */
+/** An error returned by a broker. The constructor takes `{ type, code, retriable, message }`. */
 export class KafkaJSProtocolError extends KafkaJSError {
   override name = 'KafkaJSProtocolError';
   readonly type: string;
@@ -86,7 +87,7 @@ export class KafkaJSAlterPartitionReassignmentsError extends KafkaJSProtocolErro
 
 export interface KafkaJSNumberOfRetriesExceededMetadata {
   readonly retryCount: number;
-  /** ms between the last two tries. */
+  /** The backoff before the last attempt, in ms. */
   readonly retryTime: number;
 }
 
@@ -252,7 +253,7 @@ export class KafkaJSDeleteTopicRecordsError extends KafkaJSError {
   }
 }
 
-/** Several failed; `errors` has each. */
+/** Several operations failed. `errors` has the individual errors. */
 export class KafkaJSAggregateError extends Error {
   override name = 'KafkaJSAggregateError';
   readonly errors: readonly (Error | string)[];
@@ -263,7 +264,7 @@ export class KafkaJSAggregateError extends Error {
   }
 }
 
-/** One topic of `createTopics`; the call throws a KafkaJSAggregateError of these. */
+/** The error for one topic. `createTopics` throws a KafkaJSAggregateError of these. */
 export class KafkaJSCreateTopicError extends KafkaJSProtocolError {
   override name = 'KafkaJSCreateTopicError';
   readonly topic: string;

@@ -1,4 +1,4 @@
-// A group as kafkajs describes it, with what its members told each other as bytes.
+// Describes a group in KafkaJS's format, with the raw subscription and assignment bytes of each member.
 
 import type { Kafka as Client } from '@moldau/client';
 import {
@@ -15,9 +15,9 @@ export type MemberDescription = {
   clientHost: string;
   clientId: string;
   memberId: string;
-  /** For `AssignerProtocol.MemberAssignment.decode`. */
+  /** Decode it with `AssignerProtocol.MemberAssignment.decode`. */
   memberAssignment: Buffer;
-  /** For `AssignerProtocol.MemberMetadata.decode`. */
+  /** Decode it with `AssignerProtocol.MemberMetadata.decode`. */
   memberMetadata: Buffer;
 };
 
@@ -40,7 +40,10 @@ export type GroupDescription = {
 export type GroupDescriptions = { groups: GroupDescription[] };
 
 const API = { request: describeGroupsRequest, response: describeGroupsResponse };
-/** From version 6 on a group that is not there is an error; before it is `Dead`, as kafkajs knows it. */
+/**
+ * From version 6, an unknown group is an error. Earlier versions report it as `Dead`, which KafkaJS
+ * applications expect.
+ */
 const MAX_VERSION = 5;
 const TRIES = 10;
 const PAUSE = 200;
@@ -77,7 +80,7 @@ export async function describeGroup(client: Client, group: string): Promise<Grou
   }
 }
 
-/** The error of a number that a broker answered with. */
+/** Creates the KafkaJS error for a broker error code. */
 export function answered(code: number, message?: string | null): KafkaJSProtocolError {
   const type = errorName(code);
   const words = message === undefined || message === null || message === '' ? errorMessage(code) : message;

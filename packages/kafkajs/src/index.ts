@@ -1,15 +1,16 @@
 /**
- * @moldau/kafkajs: the API of kafkajs 2.2 over @moldau/client. An application changes one import.
+ * @moldau/kafkajs: the KafkaJS 2.2 API on top of @moldau/client. To migrate an application, change one
+ *   import:
  *
  *     import { Kafka } from '@moldau/kafkajs';   // was: 'kafkajs'
  *
- * docs/client/migrating-from-kafkajs.md says what differs.
+ * docs/guides/client/migrating-from-kafkajs.md lists the differences.
  */
 
 import * as kafkajs from './values.ts';
 
 export * from './values.ts';
-/** `import kafkajs from 'kafkajs'` works there: that one is CommonJS, where a module is its own default. */
+/** Supports `import kafkajs from 'kafkajs'`, which works with KafkaJS because it is a CommonJS module. */
 export default kafkajs;
 
 export type {

@@ -1,6 +1,8 @@
-// kafkajs's instrumentation events: named, numbered, and delivered at once to whoever listens.
+// KafkaJS instrumentation events, delivered synchronously to listeners.
 //
-// Must stay true: a listener that throws, or whose promise rejects, is logged and disturbs nobody; an event nobody listens to costs nothing.
+// Invariants:
+// - An error from a listener is logged and has no other effect.
+// - An event without listeners is not created.
 
 import { KafkaJSNonRetriableError } from './errors.ts';
 import type { Logger } from './logger.ts';
@@ -26,7 +28,7 @@ export class Instrumentation {
   readonly #keys: string;
   readonly #logger: Logger;
   readonly #listeners = new Map<string, Set<Listener>>();
-  /** Told when the first listener of an event comes, and when its last goes. */
+  /** Called when an event gets its first listener or loses its last one. */
   watched: (name: string, listening: boolean) => void = () => {};
 
   constructor(names: Readonly<Record<string, string>>, what: string, logger: Logger) {
@@ -37,13 +39,13 @@ export class Instrumentation {
     this.#logger = logger;
   }
 
-  /** @throws KafkaJSNonRetriableError: there is no such event */
+  /** @throws KafkaJSNonRetriableError if the event name is unknown */
   on(name: string, listener: Listener): () => void {
     if (!this.#names.has(name))
       throw new KafkaJSNonRetriableError(`Event name should be one of ${this.#keys}`);
     let listeners = this.#listeners.get(name);
     if (listeners === undefined) this.#listeners.set(name, (listeners = new Set()));
-    // Each registration is one of its own, also of the same function.
+    // Wrap the listener, so that registering the same function twice creates two registrations.
     const own: Listener = (event) => listener(event);
     listeners.add(own);
     if (listeners.size === 1) this.watched(name, true);

@@ -1,4 +1,4 @@
-// How to reach and log in to a cluster, as kafkajs is told, turned into what the client is told.
+// Converts the KafkaJS connection and authentication config to the client's options.
 
 import type { ConnectionOptions } from 'node:tls';
 
@@ -40,18 +40,18 @@ export interface KafkaConfig {
   ssl?: ConnectionOptions | boolean;
   sasl?: SASLOptions | Mechanism;
   clientId?: string;
-  /** ms to connect. Default 1,000. */
+  /** Connection timeout in ms. Default: 1,000. */
   connectionTimeout?: number;
-  /** ms to log in, on top of it. Default 10,000. */
+  /** Authentication timeout in ms, added to `connectionTimeout`. Default: 10,000. */
   authenticationTimeout?: number;
-  /** Sessions are renewed by the client in time: not needed. */
+  /** Ignored. The client reauthenticates automatically before a session expires. */
   reauthenticationThreshold?: number;
-  /** ms for a request. Default 30,000. */
+  /** Request timeout in ms. Default: 30,000. */
   requestTimeout?: number;
-  /** False: a request is waited for as long as a timer can wait. Default true. */
+  /** If false, requests effectively never time out. Default: true. */
   enforceRequestTimeout?: boolean;
   retry?: RetryOptions;
-  /** Makes the sockets, and speaks TLS where `ssl` says so. */
+  /** Creates the sockets. The factory is responsible for TLS if `ssl` is set. */
   socketFactory?: ISocketFactory;
   logLevel?: logLevel;
   logCreator?: logCreator;
@@ -62,7 +62,7 @@ const DEFAULT_CONNECTION_TIMEOUT = 1_000;
 const DEFAULT_AUTHENTICATION_TIMEOUT = 10_000;
 const DEFAULT_REQUEST_TIMEOUT = 30_000;
 
-/** What is wrong with a configuration is said when the client is made, as kafkajs does. @throws KafkaJSNonRetriableError */
+/** Validates the config at construction time, as KafkaJS does. @throws KafkaJSNonRetriableError */
 export function checkConfig(config: KafkaConfig): void {
   const { brokers, socketFactory } = config;
   if (brokers === undefined || brokers === null)
@@ -83,7 +83,9 @@ function checkBrokers(brokers: unknown): asserts brokers is string[] {
     );
 }
 
-/** What the client is told. Asks for the brokers when they come from a function. @throws KafkaJSNonRetriableError */
+/**
+ * Returns the client's connect options. Calls `brokers` if it is a function. @throws KafkaJSNonRetriableError
+ */
 export async function connectOptions(
   config: KafkaConfig,
   more: {
@@ -109,7 +111,7 @@ export async function connectOptions(
     clientId: config.clientId ?? 'kafkajs',
     connectTimeout: timeout,
     requestTimeout: requestTimeout(config),
-    // kafkajs gives a broker up that it cannot connect to when all tries have failed.
+    // KafkaJS stops connecting to a broker once all retries have failed.
     advertisedTimeout: wholeTime(retry, connectionTimeout),
     retryBackoff: { initial: Math.min(backoff.initial, 100), max: backoff.max },
     reconnectBackoff: backoff,
@@ -131,7 +133,7 @@ export function requestTimeout(config: KafkaConfig): number {
     : (config.requestTimeout ?? DEFAULT_REQUEST_TIMEOUT);
 }
 
-/** `logger`: undefined, where it is only checked. */
+/** If `logger` is undefined, the options are only validated. */
 function saslOf(sasl: KafkaConfig['sasl'], logger: Logger | undefined): SaslOptions | undefined {
   if (sasl === undefined || sasl === null) return undefined;
   if ('authenticationProvider' in sasl) {

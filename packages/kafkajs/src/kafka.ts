@@ -1,4 +1,4 @@
-// kafkajs's way in: one configuration, from which producers, consumers and admins come, each with connections of its own.
+// The KafkaJS entry point.
 
 import type { Admin, AdminConfig } from './admin-api.ts';
 import { createAdmin } from './admin.ts';
@@ -10,13 +10,15 @@ import { createProducer } from './producer.ts';
 import type { Producer, ProducerConfig } from './producer-api.ts';
 
 /**
+ * Creates producers, consumers and admins from one config. Each of them has its own connections.
+ *
  *     const kafka = new Kafka({ clientId: 'my-app', brokers: ['localhost:9092'] });
  */
 export class Kafka {
   readonly #config: KafkaConfig;
   readonly #logger: Logger;
 
-  /** @throws KafkaJSNonRetriableError for what cannot be used */
+  /** @throws KafkaJSNonRetriableError if the config is invalid */
   constructor(config: KafkaConfig) {
     checkConfig(config);
     this.#config = config;

@@ -1,4 +1,4 @@
-// The numbers were printed by kafkajs 2.2.4's own legacy hash.
+// The expected values come from the legacy hash of KafkaJS 2.2.4.
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';

@@ -1,8 +1,8 @@
-// The hash of kafkajs 1: a MurmurHash2 that is not one, kept because it decided where the keys of existing topics are. It differs from Java's in two
-// ways, and both must stay:
+// The key hash of KafkaJS 1, a faulty MurmurHash2. Existing topics were partitioned with it, so both of its
+// differences from Java's must be preserved:
 //
-//   - products are computed as doubles, so that they lose their low bits where they are above 2^53;
-//   - a last word of fewer than four bytes is mixed in as if zeros followed, and then once more as the rest.
+// - Products are computed as doubles, so they lose their low bits above 2^53.
+// - A final word of fewer than four bytes is mixed in twice: zero-padded, and again as the tail.
 
 const SEED = 0x9747b28c;
 const MULTIPLIER = 0x5bd1e995;

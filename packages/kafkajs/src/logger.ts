@@ -1,6 +1,9 @@
-// Logging as kafkajs does it: a `logCreator` is asked once for a function that writes entries, and loggers with namespaces call it.
+// KafkaJS-style logging. The `logCreator` is called once and returns the function that all namespaced loggers
+// write to.
 //
-// Must stay true: nothing above the level is formatted or handed on; `setLogLevel` counts for every logger that has no level of its own.
+// Invariants:
+// - Entries above the log level are neither formatted nor passed on.
+// - `setLogLevel` affects every logger that has no level of its own.
 
 export const logLevel = {
   NOTHING: 0,
@@ -39,7 +42,7 @@ export type Logger = {
 
 type Label = 'ERROR' | 'WARN' | 'INFO' | 'DEBUG';
 
-/** The level that the environment asks for (`KAFKAJS_LOG_LEVEL=debug`), else `otherwise`. */
+/** Returns the level from the environment (`KAFKAJS_LOG_LEVEL=debug`), or `fallback`. */
 function levelFromEnvironment(otherwise: logLevel): logLevel {
   const name = (process.env['KAFKAJS_LOG_LEVEL'] ?? '').toUpperCase();
   return Object.hasOwn(logLevel, name) ? logLevel[name as keyof typeof logLevel] : otherwise;
@@ -51,7 +54,7 @@ export function createLogger(
   let common = levelFromEnvironment(options.level ?? logLevel.INFO);
   const write = (options.creator ?? jsonToConsole)(common);
   const named = (name?: string, own?: logLevel): Logger => {
-    // The root logger has none, whatever kafkajs's type says.
+    // The root logger has no namespace, although KafkaJS declares it as a string.
     const namespace = name as string;
     const at =
       (label: Label) =>
@@ -74,7 +77,7 @@ export function createLogger(
   return named();
 }
 
-/** One line of JSON an entry, by level to the console's own method. */
+/** Writes each entry as one JSON line, with the console method for its level. */
 function jsonToConsole(): (entry: LogEntry) => void {
   return ({ namespace, level, label, log }) => {
     const message = namespace ? `[${namespace}] ${log.message}` : log.message;

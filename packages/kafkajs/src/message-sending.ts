@@ -1,7 +1,9 @@
-// Sending messages as kafkajs is told to: what is wrong is said at once; the rest is given to the client's producer by topic, each message with
-// the partition that the application's partitioner chose.
+// Validates KafkaJS messages and passes them to the client's producer by topic. The application's partitioner
+// chooses each message's partition.
 //
-// Must stay true: the messages of one call to one partition are stored in their order; the partitioner is asked once for each message, in order.
+// Invariants:
+// - Messages of one call that go to the same partition are stored in order.
+// - The partitioner is called once per message, in order.
 
 import type { Kafka as Client } from '@moldau/client';
 import type { TopicInfo } from '@moldau/client/cluster/cluster.ts';
@@ -12,7 +14,7 @@ import { CompressionTypes } from './numbers-of-kafka.ts';
 import type { PartitionerArgs, PartitionMetadata } from './partitioners.ts';
 import type { ProducerBatch, RecordMetadata, TopicMessages } from './producer-api.ts';
 
-/** What the client's producers and its transactions have in common. */
+/** Implemented by both the client's producers and its transactions. */
 export interface SendsMany {
   sendMany(topic: string, records: Iterable<OutgoingRecord>): Promise<unknown>;
 }
@@ -43,7 +45,7 @@ export function acksOf(acks: number | undefined, idempotent: boolean): -1 | 0 | 
   throw new KafkaJSNonRetriableError(`acks is ${String(acks)}; it is -1, 1 or 0`);
 }
 
-/** Messages of a topic that is named twice come behind those of its first mention. @throws KafkaJSNonRetriableError */
+/** Validates a batch and merges entries for the same topic, in order. @throws KafkaJSNonRetriableError */
 export function checkedMessages(batch: ProducerBatch): TopicMessages[] {
   const merged = new Map<string, TopicMessages>();
   for (const { topic, messages } of batch.topicMessages ?? []) {
@@ -67,11 +69,11 @@ export function checkedMessages(batch: ProducerBatch): TopicMessages[] {
 export interface SendingOptions {
   readonly partitioner: (args: PartitionerArgs) => number;
   readonly allowAutoTopicCreation: boolean;
-  /** ms to learn of a topic. */
+  /** Timeout for fetching topic metadata, in ms. */
   readonly timeout: number;
 }
 
-/** @throws KafkaError; what the partitioner throws */
+/** @throws KafkaError, or any error from the partitioner */
 export async function sendMessages(
   client: Client,
   sends: SendsMany,
@@ -105,7 +107,7 @@ async function topicInfo(client: Client, topic: string, options: SendingOptions)
 
 const known = new WeakMap<TopicInfo, PartitionMetadata[]>();
 
-/** Made once for each change of the topic. */
+/** The result is cached until the topic's metadata changes. */
 export function metadataOf(info: TopicInfo): PartitionMetadata[] {
   const before = known.get(info);
   if (before !== undefined) return before;

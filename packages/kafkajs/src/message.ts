@@ -1,6 +1,8 @@
-// Messages as kafkajs's applications write and read them, and the client's records.
+// Converts between KafkaJS messages and the client's records.
 //
-// Must stay true: a key, value or header is handed out as a Buffer over the bytes that were read, without a copy; offsets and timestamps are texts.
+// Invariants:
+// - Keys, values and headers are Buffer views of the fetched bytes, not copies.
+// - Offsets and timestamps are strings.
 
 import { inspect } from 'node:util';
 
@@ -17,7 +19,7 @@ export interface Message {
   value: Buffer | string | null;
   partition?: number;
   headers?: IHeaders;
-  /** ms since 1970. Default: now. */
+  /** A Unix timestamp in ms. Default: the current time. */
   timestamp?: string;
 }
 
@@ -31,7 +33,7 @@ export interface RecordBatchEntry {
   size?: never;
 }
 
-/** Of the formats before Kafka 0.11: never read any more, part of the type all the same. */
+/** The message format before Kafka 0.11. It is never returned and exists only for type compatibility. */
 export interface MessageSetEntry {
   key: Buffer | null;
   value: Buffer | null;
@@ -44,7 +46,7 @@ export interface MessageSetEntry {
 
 export type KafkaMessage = MessageSetEntry | RecordBatchEntry;
 
-/** What the client's producer takes. */
+/** A record for the client's producer. */
 export interface OutgoingRecord {
   readonly key: Uint8Array | string | null;
   readonly value: Uint8Array | string | null;
@@ -69,7 +71,7 @@ export function outgoingRecord(
   return headers === undefined || headers === null ? record : { ...record, headers: headerPairs(headers) };
 }
 
-/** @throws TypeError, as kafkajs does: an object would be stored as `[object Object]` */
+/** @throws TypeError for other types, as KafkaJS does. An object would be stored as `[object Object]`. */
 function bytesToSend(value: unknown): Uint8Array | string | null {
   if (value === undefined || value === null) return null;
   if (typeof value === 'string' || value instanceof Uint8Array) return value;
@@ -99,7 +101,7 @@ function headerPairs(headers: IHeaders): [string, Uint8Array | string | null][] 
 export const asBuffer = (bytes: Uint8Array | null): Buffer | null =>
   bytes === null ? null : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 
-/** A record as `eachMessage` and `eachBatch` get it: always of the present format. */
+/** Converts a record to the message that `eachMessage` and `eachBatch` receive, always in the v2 format. */
 export function incomingMessage(
   record: ConsumerRecord<string, Uint8Array | null, Uint8Array | null>,
 ): RecordBatchEntry {
@@ -120,7 +122,7 @@ function headersOf(headers: Headers): IHeaders {
   const found: IHeaders = {};
   if (headers.size === 0) return found;
   for (const [name, bytes] of headers) {
-    // A header without a value is null, which the type of kafkajs does not know either.
+    // A header without a value is null, as in KafkaJS, although its types do not allow that.
     const value = asBuffer(bytes) as Buffer;
     const before = Object.hasOwn(found, name) ? found[name] : undefined;
     if (before === undefined && !Object.hasOwn(found, name)) found[name] = value;

@@ -1,5 +1,5 @@
-// kafkajs's events about requests, from the client's diagnostics channel. A channel is the process's, not a client's: what is seen are the requests
-// of all clients of the process with the same client id.
+// KafkaJS request events, derived from the client's diagnostics channel. The channel is process-wide, so the
+// events cover all clients in the process that have the same client id.
 
 import { requestChannel, type RequestContext } from '@moldau/client/diagnostics/channels.ts';
 import { KafkaError } from '@moldau/client';
@@ -36,16 +36,16 @@ export type RequestQueueSizeEvent = InstrumentationEvent<{
   queueSize: number;
 }>;
 
-/** A request that was answered, or was not in time. */
+/** A request that has completed, failed or timed out. */
 export interface SeenRequest {
   readonly context: RequestContext;
-  /** ms since 1970. */
+  /** A Unix timestamp in ms. */
   readonly sentAt: number;
   readonly timedOut: boolean;
   readonly failed: boolean;
 }
 
-/** Watches the requests with this client id until the returned function is called. `began`: at the start of each. */
+/** Reports the start and end of each request with this client id, until the returned function is called. */
 export function watchRequests(
   clientId: string,
   ended: (request: SeenRequest) => void,
@@ -94,7 +94,7 @@ export function timeoutPayload(context: RequestContext, sentAt: number): Request
   };
 }
 
-/** The requests that kafkajs knows. */
+/** The API keys that KafkaJS supports. */
 const API_KEYS: Readonly<Record<string, number>> = {
   Produce: 0,
   Fetch: 1,
@@ -132,13 +132,13 @@ const API_KEYS: Readonly<Record<string, number>> = {
   ListPartitionReassignments: 46,
 };
 
-/** Which events of a producer, consumer or admin are about its requests. */
+/** The names of the request events of a producer, consumer or admin. */
 export interface NetworkEventNames {
   readonly REQUEST: string;
   readonly REQUEST_TIMEOUT: string;
 }
 
-/** Emits them while it is started and somebody listens; subscribes to nothing else. */
+/** Emits request events. It subscribes to the channel only while it is started and has listeners. */
 export class NetworkEvents {
   readonly #instrumentation: Instrumentation;
   readonly #names: NetworkEventNames;
@@ -149,7 +149,7 @@ export class NetworkEvents {
   #started = false;
   #stop: (() => void) | undefined;
 
-  /** `more`: further events that are made of requests, by `ended` and `began`. */
+  /** `extra` defines additional events that its callbacks derive from requests. */
   constructor(
     instrumentation: Instrumentation,
     names: NetworkEventNames,

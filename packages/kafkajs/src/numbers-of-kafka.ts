@@ -1,12 +1,12 @@
-// The numbers that the protocol has for things, under kafkajs's names.
+// Kafka protocol constants under their KafkaJS names.
 
 export const CompressionTypes = { None: 0, GZIP: 1, Snappy: 2, LZ4: 3, ZSTD: 4 } as const;
 export type CompressionTypes = (typeof CompressionTypes)[keyof typeof CompressionTypes];
 
 /**
- * Where kafkajs takes codecs from. All of them are built in here; what is assigned is not asked.
+ * KafkaJS's codec registry. All codecs are built in, so assignments to it are ignored.
  *
- *     CompressionCodecs[CompressionTypes.Snappy] = SnappyCodec;   // harmless, and not needed any more
+ *     CompressionCodecs[CompressionTypes.Snappy] = SnappyCodec;   // harmless, but no longer needed
  */
 // oxlint-disable-next-line typescript/no-explicit-any -- kafkajs's own type: the codecs of its plug-ins have none.
 export const CompressionCodecs: Record<number, () => any> = {};

@@ -1,14 +1,15 @@
-// How far a consumer has come: by partition what is resolved (processed, says the application) and what of it is committed.
+// Tracks each partition's resolved offset (processed by the application) and committed offset.
 //
 //   resolve ──> resolved ──commit──> committed
 //
-// Must stay true: what is uncommitted is what was resolved last and not committed since, also when that is further back (after a seek); a
-// partition that was given up is forgotten.
+// Invariants:
+// - The uncommitted offset is the most recently resolved one, even if a seek made it lower.
+// - A revoked partition is removed.
 
 import type { TopicPartition, TopicPartitionOffset } from './offsets.ts';
 
 export interface ResolvedOffset extends TopicPartition {
-  /** The next record to read. */
+  /** The offset of the next record to read. */
   readonly offset: number;
 }
 
@@ -24,12 +25,14 @@ export class OffsetLedger {
   #resolvedSinceCommit = 0;
   #lastCommit: number;
 
-  /** `now`: ms. */
+  /** @param now the current time in ms */
   constructor(now: number) {
     this.#lastCommit = now;
   }
 
-  /** Everything before `offset` is resolved. `messages`: how many that adds, for the threshold. */
+  /**
+   * Marks all offsets before `offset` as resolved. `messages` is added to the count for the commit threshold.
+   */
   resolve(at: TopicPartition, offset: number, messages = 1): void {
     const entry = this.#entries.get(keyOf(at));
     if (entry === undefined) {
@@ -43,7 +46,7 @@ export class OffsetLedger {
     return this.#entries.has(keyOf(at));
   }
 
-  /** What is not committed, of all partitions or of these. */
+  /** Returns the uncommitted offsets of the given partitions, or of all. */
   uncommitted(of?: readonly TopicPartition[]): ResolvedOffset[] {
     const entries =
       of === undefined ? [...this.#entries.values()] : of.flatMap((at) => this.#entries.get(keyOf(at)) ?? []);
@@ -61,7 +64,10 @@ export class OffsetLedger {
     this.#resolvedSinceCommit = 0;
   }
 
-  /** Whether enough was resolved, or enough time is over, since the last commit. null: that does not count. */
+  /**
+   * Returns true if the interval has elapsed or the threshold is reached since the last commit. A null limit
+   * is ignored.
+   */
   due(interval: number | null, threshold: number | null, now: number): boolean {
     if (interval !== null && now - this.#lastCommit >= interval) return true;
     return threshold !== null && this.#resolvedSinceCommit >= threshold;
@@ -72,7 +78,7 @@ export class OffsetLedger {
   }
 }
 
-/** As kafkajs's `uncommittedOffsets` tells it. */
+/** Converts offsets to strings, as KafkaJS reports them. */
 export function asTexts(offsets: readonly ResolvedOffset[]): TopicPartitionOffset[] {
   return offsets.map((at) => ({ topic: at.topic, partition: at.partition, offset: String(at.offset) }));
 }

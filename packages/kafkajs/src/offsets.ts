@@ -1,4 +1,4 @@
-// Offsets as kafkajs writes them: decimal texts, by topic and partition.
+// KafkaJS offset types. Offsets are decimal strings, grouped by topic and partition.
 
 import { KafkaJSNonRetriableError } from './errors.ts';
 
@@ -25,11 +25,11 @@ export type TopicPartition = { topic: string; partition: number };
 export type TopicPartitionOffset = TopicPartition & { offset: string };
 export type TopicPartitionOffsetAndMetadata = TopicPartitionOffset & { metadata?: string | null };
 
-/** What kafkajs writes instead of an offset for where a partition begins, and ends. */
+/** KafkaJS's symbolic offsets for the start and the end of a partition. */
 export const EARLIEST_OFFSET = -2;
 export const LATEST_OFFSET = -1;
 
-/** @throws KafkaJSNonRetriableError: not a whole number that JavaScript can hold */
+/** @throws KafkaJSNonRetriableError if the offset is not a safe integer */
 export function parseOffset(offset: unknown): number {
   const value = typeof offset === 'string' && /^-?\d+$/.test(offset) ? Number(offset) : offset;
   const number = typeof value === 'bigint' ? Number(value) : value;
@@ -45,7 +45,7 @@ export function checkPartition(topic: unknown, partition: unknown): void {
     throw new KafkaJSNonRetriableError(`Invalid partition, expected a number received ${String(partition)}`);
 }
 
-/** The same grouped by topic, in the order in which topics come first. */
+/** Groups items by topic, in order of first appearance. */
 export function byTopic<Item extends { readonly topic: string }, Value>(
   items: Iterable<Item>,
   value: (item: Item) => Value,

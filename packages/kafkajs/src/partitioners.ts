@@ -1,7 +1,8 @@
-// How kafkajs's applications choose partitions: a function that makes a function, which is called for every message.
+// KafkaJS partitioners. A partitioner is a factory for a function that is called for every message.
 //
-//   DefaultPartitioner   the message's own partition; else by key as Java; else the partitions with a leader in turn
-//   LegacyPartitioner    the same with kafkajs 1's own hash, for topics that were written with it
+// - DefaultPartitioner uses the message's explicit partition, else Java's key hash, else round-robin over the
+//   partitions that have a leader.
+// - LegacyPartitioner does the same with the hash of KafkaJS 1, for topics that were written with it.
 
 import { murmur2 } from '@moldau/client';
 

@@ -1,18 +1,19 @@
-// What an application has paused: whole topics, or partitions of them. It stays paused while partitions come and go.
+// The topics and partitions that the application has paused. The state persists across rebalances.
 //
-// Must stay true: a partition is paused when it was named last by `pause`, and not since by `resume`; a topic without partitions means all of them, those
-// to come too.
+// Invariants:
+// - The latest `pause` or `resume` that covers a partition determines its state.
+// - A topic without a partition list means all its partitions, including future ones.
 
 import { KafkaJSNonRetriableError } from './errors.ts';
 
 export interface TopicSelection {
   readonly topic: string;
-  /** Default: all. */
+  /** Default: all partitions. */
   readonly partitions?: readonly number[] | undefined;
 }
 
 interface PausedTopic {
-  /** Of those that are not named in `except`. */
+  /** The state of the partitions that are not in `except`. */
   paused: boolean;
   except: Set<number>;
 }

@@ -1,4 +1,4 @@
-// kafkajs's producer as its applications see it.
+// The public types of the KafkaJS producer.
 
 import type { InstrumentationEvent, RemoveInstrumentationEventListener, ValueOf } from './instrumentation.ts';
 import type { Logger } from './logger.ts';
@@ -13,14 +13,17 @@ export interface ProducerConfig {
   /** Default: `Partitioners.DefaultPartitioner`. */
   createPartitioner?: ICustomPartitioner;
   retry?: RetryOptions;
-  /** ms. Default 300,000. */
+  /** In ms. Default: 300,000. */
   metadataMaxAge?: number;
-  /** Default true. */
+  /** Default: true. */
   allowAutoTopicCreation?: boolean;
-  /** True: sends with other acks than -1 are refused. With acks -1 each message is stored once in any case, unless this is false. */
+  /**
+   * If true, sends with acks other than -1 are rejected. Sends with acks -1 are idempotent unless this is
+   * explicitly false.
+   */
   idempotent?: boolean;
   transactionalId?: string;
-  /** ms. Default 60,000. */
+  /** In ms. Default: 60,000. */
   transactionTimeout?: number;
   maxInFlightRequests?: number;
 }
@@ -30,7 +33,7 @@ export interface ProducerRecord {
   messages: Message[];
   /** -1 (the default), 1 or 0. */
   acks?: number;
-  /** Not used: a request is waited for as long as `requestTimeout` says. */
+  /** Ignored. `requestTimeout` applies instead. */
   timeout?: number;
   compression?: CompressionTypes;
 }
@@ -47,14 +50,14 @@ export interface ProducerBatch {
   topicMessages?: TopicMessages[];
 }
 
-/** Where the messages of a partition were stored. */
+/** Where the messages for one partition were stored. */
 export type RecordMetadata = {
   topicName: string;
   partition: number;
   errorCode: number;
   offset?: string;
   timestamp?: string;
-  /** Of the first of them. */
+  /** The offset of the first message. */
   baseOffset?: string;
   logAppendTime?: string;
   logStartOffset?: string;

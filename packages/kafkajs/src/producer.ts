@@ -1,7 +1,9 @@
-// kafkajs's producer over the client's. The client's producer has one setting for acks and one compression; kafkajs says both with every send. So there is one
-// of the client's for each combination that is used, all over the same connections.
+// Implements the KafkaJS producer. A client producer has fixed acks and compression, but KafkaJS sets both
+// per send. This therefore keeps one client producer per combination, all sharing the same connections.
 //
-// Must stay true: sends with the same acks and compression are stored in the order of the calls; `disconnect` waits for what was sent.
+// Invariants:
+// - Sends with the same acks and compression are stored in call order.
+// - `disconnect` waits for pending sends.
 
 import { KafkaError, type Producer as ClientProducer, type TransactionalProducer } from '@moldau/client';
 import { waitAtMost } from '@moldau/client/cluster/close-options.ts';
@@ -41,11 +43,14 @@ const EVENTS: ProducerEvents = {
   REQUEST_QUEUE_SIZE: 'producer.network.request_queue_size',
 };
 
-/** kafkajs sends whatever it is given in one piece; the broker says what is too large. Bytes. */
+/** In bytes. KafkaJS has no client-side size limit and leaves the check to the broker. */
 const MAX_REQUEST_SIZE = 32 * 1024 * 1024;
 const BUFFER_MEMORY = 64 * 1024 * 1024;
 const MAX_IN_FLIGHT_IDEMPOTENT = 5;
-/** ms for sends to learn of their topics before `disconnect` closes the client, which then has eight seconds to send: together less than containers are given. */
+/**
+ * How long `disconnect` waits for sends that are still fetching metadata. The client then has 8 s to flush,
+ * so the total fits within a container's usual shutdown grace period.
+ */
 const LAST_SENDS = 1_000;
 
 export function createProducer(config: KafkaConfig, options: ProducerConfig, logger: Logger): Producer {
@@ -75,7 +80,7 @@ class FacadeProducer {
   readonly #producers = new Map<string, ClientProducer>();
   #transactional: { readonly codec: CodecName; readonly producer: TransactionalProducer } | undefined;
   #inTransaction = false;
-  /** Sends that have not ended. */
+  /** Sends in progress. */
   readonly #sends = new Set<Promise<unknown>>();
 
   constructor(config: KafkaConfig, options: ProducerConfig, logger: Logger) {
@@ -99,7 +104,7 @@ class FacadeProducer {
   }
 
   async disconnect(): Promise<void> {
-    // One that was called just before may still be learning of its topic: the client's producer does not have its messages yet.
+    // A recent send may still be fetching metadata, so the client's producer may not have its messages yet.
     await this.#sendsEnded();
     this.#producers.clear();
     this.#transactional = undefined;
@@ -130,7 +135,7 @@ class FacadeProducer {
     const { client } = this.#link;
     const producer = this.#producer(acks, codec);
     const sent = await this.#final(() => sendMessages(client, producer as SendsMany, topics, this.#sending));
-    // Nobody says where a message without acknowledgment is.
+    // With acks=0 the broker reports no offsets.
     return acks === 0 ? [] : sent;
   }
 
@@ -155,7 +160,8 @@ class FacadeProducer {
           ended: () => (this.#inTransaction = false),
         });
       } catch (error) {
-        // One that never reached its coordinator has given up for good; the next transaction tries with another.
+        // A producer that never reached its coordinator has failed permanently. The next transaction creates
+        // a new one.
         if (error instanceof KafkaError && error.code === 'CONNECTION_FAILED')
           this.#transactional = undefined;
         throw error;
@@ -163,7 +169,9 @@ class FacadeProducer {
     });
   }
 
-  /** One at a time: another producer of the same id fences the one before. */
+  /**
+   * Keeps one transactional producer at a time, because a new one with the same id fences the previous one.
+   */
   async #transactionalWith(codec: CodecName, transactionalId: string): Promise<TransactionalProducer> {
     const before = this.#transactional;
     if (before?.codec === codec) return before.producer;

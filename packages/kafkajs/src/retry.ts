@@ -1,21 +1,25 @@
-// kafkajs's retries: how often, and how long between them.
+// The KafkaJS retry policy.
 //
-// Must stay true: the n-th pause is initialRetryTime * multiplier^n, give or take `factor` of it, never above maxRetryTime.
+// Invariant: the n-th backoff (from 0) is initialRetryTime * multiplier^n, with jitter of ±`factor`, capped
+// at maxRetryTime.
 
 import { KafkaJSNonRetriableError } from './errors.ts';
 
 export interface RetryOptions {
-  /** ms; the longest pause. Default 30,000. */
+  /** Maximum backoff in ms. Default: 30,000. */
   maxRetryTime?: number;
-  /** ms; the first pause. Default 300. */
+  /** Initial backoff in ms. Default: 300. */
   initialRetryTime?: number;
-  /** How much a pause varies. Default 0.2. */
+  /** Jitter, as a fraction of the backoff. Default: 0.2. */
   factor?: number;
-  /** Default 2. */
+  /** Exponential growth factor. Default: 2. */
   multiplier?: number;
-  /** Default 5. */
+  /** Maximum number of retries. Default: 5. */
   retries?: number;
-  /** Of a consumer: whether it starts again after a crash. Default: it does when another try may help. */
+  /**
+   * Consumers only: decides whether to restart after a crash. By default, a consumer restarts after a
+   * retriable error.
+   */
   restartOnFailure?: (error: Error) => Promise<boolean>;
 }
 
@@ -43,14 +47,14 @@ function least(name: string, value: number): number {
   throw new KafkaJSNonRetriableError(`retry.${name} is ${String(value)}; it has to be a number of 0 or more`);
 }
 
-/** ms before the next try, after `failures` (1 and more) of them. */
+/** Returns the backoff in ms after `failures` consecutive failures (at least 1). */
 export function retryPause(settings: RetrySettings, failures: number, random: () => number): number {
   const { initialRetryTime, multiplier, factor, maxRetryTime } = settings;
   const exact = initialRetryTime * multiplier ** (failures - 1);
   return Math.min(Math.ceil(exact * (1 - factor + 2 * factor * random())), maxRetryTime);
 }
 
-/** ms for a call with all its tries, each of which may take `timeout`. */
+/** Returns the total time in ms for a call with all its retries, if each attempt takes `timeout`. */
 export function wholeTime(settings: RetrySettings, timeout: number): number {
   let time = timeout;
   for (let failures = 1; failures <= Math.min(settings.retries, 1_000); failures++)

@@ -1,6 +1,8 @@
-// Connections over sockets that the application makes: kafkajs's `socketFactory`, with which people go through proxies or set options of sockets.
+// Supports KafkaJS's `socketFactory`, with which applications use proxies or set socket options.
 //
-// Must stay true: the client gets a connection only when the factory's `onConnect` was called; a socket that failed or is not waited for any more is destroyed.
+// Invariants:
+// - The client gets a connection only after the factory has called `onConnect`.
+// - A socket that has failed or been abandoned is destroyed.
 
 import type net from 'node:net';
 import type tls from 'node:tls';
@@ -12,9 +14,9 @@ import { NodeConnection } from '@moldau/runtime/node/node-connection.ts';
 export interface ISocketFactoryArgs {
   host: string;
   port: number;
-  /** `ssl` as it was configured: the factory speaks TLS itself. */
+  /** The configured `ssl` option. The factory must set up TLS itself. */
   ssl: tls.ConnectionOptions;
-  /** To be called when the socket is connected, with TLS when it is secured. */
+  /** Call this once the socket is connected and any TLS handshake is complete. */
   onConnect: () => void;
 }
 
@@ -35,7 +37,7 @@ export class SocketFactoryNetwork implements Dialer {
     signal?: AbortSignal,
   ): Promise<Connection> {
     const connected = Promise.withResolvers<void>();
-    // kafkajs hands on whatever `ssl` is, and says that it is an object.
+    // KafkaJS passes `ssl` through unchanged, although it declares it as an object.
     const ssl = this.#ssl as tls.ConnectionOptions;
     const socket = this.#factory({ host, port, ssl, onConnect: connected.resolve });
     const settled = abandonWith(socket, signal);
@@ -44,7 +46,7 @@ export class SocketFactoryNetwork implements Dialer {
     try {
       await connected.promise;
     } catch (error) {
-      // Some only tell that they failed, and stay open.
+      // Some sockets emit an error but stay open.
       socket.on('error', () => {});
       socket.destroy();
       throw error;

@@ -1,7 +1,8 @@
-// Where a group that has committed nothing yet begins to read. It is committed before anything is processed: else whatever failed, or came while nobody was
-// there, would be passed over by the next member, which begins at the end.
+// Commits the start offsets of partitions that have no committed offset, before any record is processed.
+// Otherwise the next member would start at the latest offset, and skip records that failed or arrived while
+// no member was running.
 //
-// Must stay true: a start is only told of a partition of which nothing else is resolved.
+// Invariant: a start offset is recorded only for a partition that has no resolved offset.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -9,7 +10,6 @@ import type { BytesConsumer } from './consumer-surroundings.ts';
 import type { OffsetLedger } from './offset-ledger.ts';
 import type { TopicPartition } from './offsets.ts';
 
-/** ms between two looks at whether positions have been found. */
 const LOOK = 50;
 
 const keyOf = ({ topic, partition }: TopicPartition): string => `${topic}:${partition}`;
@@ -18,7 +18,7 @@ export class StartOffsets {
   readonly #consumer: BytesConsumer;
   readonly #ledger: OffsetLedger;
   readonly #commit: () => Promise<void>;
-  /** The first offset that was taken of each partition. */
+  /** The first fetched offset of each partition. */
   readonly #taken = new Map<string, number>();
 
   constructor(consumer: BytesConsumer, ledger: OffsetLedger, commit: () => Promise<void>) {
@@ -32,12 +32,15 @@ export class StartOffsets {
     if (!this.#taken.has(key)) this.#taken.set(key, offset);
   }
 
-  /** Given up, or read from elsewhere. */
+  /** Called after a revocation or a seek. */
   forget(partitions: readonly TopicPartition[]): void {
     for (const at of partitions) this.#taken.delete(keyOf(at));
   }
 
-  /** @throws KafkaError when it cannot be found out what is committed */
+  /**
+   * Commits the start offset of each partition that has none, as soon as its position is known. @throws
+   * KafkaError if the committed offsets cannot be fetched
+   */
   async keep(partitions: readonly TopicPartition[], signal: AbortSignal): Promise<void> {
     const committed = await this.#consumer.committed(partitions, { signal });
     const known = new Set(committed.map(keyOf));
@@ -50,7 +53,10 @@ export class StartOffsets {
     }
   }
 
-  /** Or it is not wanted any more. */
+  /**
+   * Records the partition's start offset if it is known. Returns true if it did, or if none is needed any
+   * more.
+   */
   #isFound(at: TopicPartition): boolean {
     const key = keyOf(at);
     if (!this.#consumer.assignment.some((own) => keyOf(own) === key) || this.#ledger.has(at)) return true;

@@ -1,4 +1,4 @@
-// What a consumer subscribed to, call by call, and where it begins to read each topic.
+// A consumer's subscriptions and the start position of each topic.
 
 import { KafkaJSNonRetriableError } from './errors.ts';
 import type { ConsumerSubscribeTopic, ConsumerSubscribeTopics } from './consumer-api.ts';
@@ -6,7 +6,7 @@ import type { ConsumerSubscribeTopic, ConsumerSubscribeTopics } from './consumer
 export class Subscriptions {
   readonly #subscribed: { readonly topic: string | RegExp; readonly fromBeginning: boolean }[] = [];
 
-  /** Returns the names that are new. @throws KafkaJSNonRetriableError */
+  /** Adds a subscription and returns its literal topic names. @throws KafkaJSNonRetriableError */
   add(subscription: ConsumerSubscribeTopics | ConsumerSubscribeTopic): string[] {
     const {
       topic,
@@ -31,13 +31,13 @@ export class Subscriptions {
     return this.#subscribed.map(({ topic }) => topic);
   }
 
-  /** Undefined: some topics from their beginning, others not. */
+  /** Undefined if the subscriptions differ in `fromBeginning`. */
   get fromBeginning(): boolean | undefined {
     const first = this.#subscribed[0]?.fromBeginning ?? false;
     return this.#subscribed.every(({ fromBeginning }) => fromBeginning === first) ? first : undefined;
   }
 
-  /** Of one topic: as its last subscription says. */
+  /** Returns `fromBeginning` of the latest subscription that matches the topic. */
   startsAtBeginning(name: string): boolean {
     const last = this.#subscribed.findLast(({ topic }) =>
       typeof topic === 'string'

@@ -1,13 +1,16 @@
-// A transaction as kafkajs has it, open between two calls, over the client's, which is open while a callback runs: the callback waits for `commit`
-// or `abort`.
+// Implements a KafkaJS transaction, which stays open between calls. The client's transaction lasts for one
+// callback, so that callback waits for `commit` or `abort`.
 //
 //   transaction() ──> callback runs ──> open ──commit──> callback returns ──> committed
 //                                         └────abort───> callback throws ──> aborted
 //
-// The client's producer has one compression, kafkajs says it with every send: what the first send of a transaction says goes for all of it. Where that
-// is not what the producer has, the transaction, empty still, is ended and begun again with another producer of the same id.
+// A client producer has fixed compression, but KafkaJS sets it per send. The first send's compression applies
+// to the whole transaction. If it differs from the producer's, the still-empty transaction is ended and
+// restarted on a new producer with the same transactional id.
 //
-// Must stay true: `commit` resolves when it is committed, `abort` when it is aborted; nothing can be done with a transaction that has ended.
+// Invariants:
+// - `commit` and `abort` resolve only after the transaction has ended that way.
+// - An ended transaction rejects all further calls.
 
 import type { TransactionalProducer } from '@moldau/client';
 import type { Transaction as ClientTransaction } from '@moldau/client';
@@ -18,26 +21,29 @@ import { codecOf, type CodecName, type SendsMany } from './message-sending.ts';
 import { parseOffset } from './offsets.ts';
 import type { ProducerBatch, RecordMetadata, Transaction } from './producer-api.ts';
 
-/** How the transaction ends, as the callback of the client is told. */
+/** Thrown in the client's callback to abort the transaction. */
 class Aborted extends Error {
   override name = 'Aborted';
 }
 
 export interface TransactionHooks {
-  /** The producer whose batches are compressed so, in place of the one before. */
+  /** Returns a producer with this compression, replacing the previous one if necessary. */
   producer(codec: CodecName): Promise<TransactionalProducer>;
   send(sends: SendsMany, batch: ProducerBatch): Promise<RecordMetadata[]>;
   readonly ended: () => void;
 }
 
-/** The client's transaction under way. */
+/** An open client transaction. */
 interface Under {
   readonly tx: ClientTransaction;
   readonly over: Promise<void>;
   readonly end: PromiseWithResolvers<void>;
 }
 
-/** Begins a transaction; compressed so unless its first send says something else. @throws KafkaError when it cannot be begun */
+/**
+ * Begins a transaction that uses `codec`, unless its first send specifies another. @throws KafkaError if it
+ * cannot begin
+ */
 export async function beginTransaction(codec: CodecName, hooks: TransactionHooks): Promise<Transaction> {
   try {
     return openTransaction(await begin(await hooks.producer(codec)), codec, hooks);
@@ -66,7 +72,7 @@ function openTransaction(first: Under, codec: CodecName, hooks: TransactionHooks
   let active = true;
   let used = false;
   let under = Promise.resolve(first);
-  /** The client's transaction, for something that is done in this one; the first one says the compression. */
+  /** Returns the client transaction for an operation. The first operation determines the compression. */
   const using = (wanted: CodecName): Promise<Under> => {
     if (!used && wanted !== codec) {
       under = under.then(async ({ over, end }) => {
@@ -97,7 +103,8 @@ function openTransaction(first: Under, codec: CodecName, hooks: TransactionHooks
       const offsets = topics.flatMap(({ topic, partitions }) =>
         partitions.map(({ partition, offset }) => ({ topic, partition, offset: parseOffset(offset) })),
       );
-      // kafkajs names the group, not the member: the coordinator cannot check that the partitions are still this member's.
+      // KafkaJS passes only the group id, so the coordinator cannot verify that this member still owns the
+      // partitions.
       const group = { groupId: consumerGroupId, generationId: -1, memberId: '', groupInstanceId: null };
       await mapped(async () => (await using(codec)).tx.sendOffsets(group, offsets));
     },

@@ -1,4 +1,4 @@
-// What this package exports that is there when a program runs; index.ts adds the types.
+// The package's runtime exports. index.ts adds the types.
 
 export { Kafka } from './kafka.ts';
 export { logLevel } from './logger.ts';

@@ -1,5 +1,5 @@
-// The names that OpenTelemetry's semantic conventions for messaging and Kafka give to what is reported (1.45, in development there): copied as the
-// conventions' own package asks of those who use names that are not stable yet.
+// Attribute and metric names from OpenTelemetry's semantic conventions for messaging and Kafka (1.45). They
+// are not stable yet, so they are copied here, as the conventions package recommends.
 
 export const SYSTEM = 'messaging.system.name';
 export const KAFKA = 'kafka';
@@ -19,7 +19,7 @@ export const OPERATION_DURATION = 'messaging.client.operation.duration';
 export const PROCESS_DURATION = 'messaging.process.duration';
 export const SENT_MESSAGES = 'messaging.client.sent.messages';
 export const CONSUMED_MESSAGES = 'messaging.client.consumed.messages';
-/** The buckets that the conventions advise for durations, in seconds. */
+/** The recommended histogram buckets for durations, in seconds. */
 export const DURATION_BUCKETS: number[] = [
   0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10,
 ];

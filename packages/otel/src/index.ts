@@ -1,5 +1,6 @@
 /**
- * @moldau/otel: spans and metrics of @moldau/client for OpenTelemetry, by its semantic conventions for messaging (1.45).
+ * @moldau/otel: OpenTelemetry spans and metrics for @moldau/client, following the semantic conventions for
+ *   messaging (1.45).
  *
  *     import { instrument } from '@moldau/otel';
  *     instrument();   // after the SDK has been set up

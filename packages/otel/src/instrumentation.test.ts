@@ -1,4 +1,5 @@
-// What OpenTelemetry's SDK is told when the client's channels speak: the channels are the real ones, driven as the client drives them.
+// Publishes to the real diagnostics channels as the client does, and checks what the OpenTelemetry SDK
+// receives.
 
 import assert from 'node:assert/strict';
 import { afterEach, beforeEach, describe, it } from 'node:test';
@@ -50,7 +51,7 @@ function processContext(headers: SendContext['headers']): ProcessContext {
   };
 }
 
-/** As the producer does it: the context is filled in before the promise resolves. */
+/** Like the producer, fills in the context before the promise resolves. */
 function send(sent: SendContext): Promise<void> {
   return sendChannel.tracePromise(async () => {
     sent.partition = 3;

@@ -1,12 +1,17 @@
-// What the client tells through node:diagnostics_channel, as OpenTelemetry spans and metrics.
+// Converts the client's node:diagnostics_channel events to OpenTelemetry spans and metrics.
 //
-//   send     span "send <topic>"     producer   one a record; its context goes along in the record's headers
-//   process  span "process <topic>"  consumer   one a record given to the application; child of the send, or linked to it
-//   commit   span "commit"           client     one a commit
+//   span              kind       one per
+//   send <topic>      producer   record; the trace context is added to the record's headers
+//   process <topic>   consumer   record passed to the application; a child of the send, or linked to it
+//   commit            client     offset commit
 //
-//   messaging.client.operation.duration (send, commit), messaging.process.duration, messaging.client.sent.messages, messaging.client.consumed.messages
+// Metrics: messaging.client.operation.duration (send, commit), messaging.process.duration,
+// messaging.client.sent.messages and messaging.client.consumed.messages.
 //
-// Must stay true: nothing here throws into the client, and without a tracer or meter provider it costs next to nothing. Every span that was begun ends.
+// Invariants:
+// - No error propagates into the client.
+// - The overhead is negligible without a tracer or meter provider.
+// - Every started span is ended.
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import {
@@ -37,22 +42,31 @@ import * as conventions from './conventions.ts';
 import { headerGetter, headerSetter } from './record-headers.ts';
 
 export interface InstrumentationOptions {
-  /** Default: that of the global tracer provider. */
+  /** Default: a tracer from the global tracer provider. */
   readonly tracer?: Tracer;
-  /** Default: that of the global meter provider. */
+  /** Default: a meter from the global meter provider. */
   readonly meter?: Meter;
-  /** `child`: processing a record is part of the trace of its sender. `link`: a trace of its own that is linked to it. Default: `child`. */
+  /**
+   * `child` makes the process span part of the producer's trace. `link` starts a separate trace that links to
+   * it. Default: `child`.
+   */
   readonly process?: 'child' | 'link';
-  /** Whether keys become attributes of spans (strings, numbers, and bytes that are UTF-8). They may be personal data. Default: false. */
+  /**
+   * Whether to record keys (strings, numbers and UTF-8 bytes) as span attributes. Keys may contain personal
+   * data. Default: false.
+   */
   readonly keys?: boolean;
 }
 
 const NAME = '@moldau/otel';
 const VERSION = '0.1.0';
 
-/** The span of the record that is being processed, for `inProcessSpan`. */
+/** The context of the record being processed, for `inProcessSpan`. */
 const processing = new AsyncLocalStorage<Context | undefined>();
-/** The same as Node's types want it: they say that a bound store holds the message, and it holds what the transform makes of it. */
+/**
+ * The same storage, cast for `bindStore`. Node's types say that a bound store holds the message, but it holds
+ * the transform's result.
+ */
 const stored = processing as AsyncLocalStorage<unknown> as AsyncLocalStorage<ProcessContext>;
 
 interface Begun {
@@ -62,7 +76,7 @@ interface Begun {
 }
 
 /**
- * Reports everything that clients of this process do from now on, until the returned function is called.
+ * Instruments all Moldau clients in this process. Returns a function that stops the instrumentation.
  *
  *     const stop = instrument();
  */
@@ -73,7 +87,8 @@ export function instrument(options: InstrumentationOptions = {}): () => void {
 }
 
 /**
- * Runs the handler of `consumer.run` inside the span of its record, so that spans and logs of the handler belong to it.
+ * Wraps a `consumer.run` handler so that it runs inside its record's process span. Spans and logs from the
+ * handler then belong to that span.
  *
  *     await consumer.run({ handler: inProcessSpan(async (record) => { ... }) });
  */
@@ -172,7 +187,9 @@ class Instrumentation {
     this.#end(sent, this.#operationDuration);
   }
 
-  /** Called for the store and by the subscription, in either order and perhaps only one of them: begins the span once. */
+  /**
+   * Both the bound store and the subscription may call this, in either order. It starts the span only once.
+   */
   #processStart(processed: ProcessContext): Context {
     const known = this.#begun.get(processed);
     if (known !== undefined) return trace.setSpan(context.active(), known.span);
@@ -266,7 +283,7 @@ class Instrumentation {
   }
 }
 
-/** A key as text, where it has an unambiguous one. */
+/** Returns the key as a string, or undefined if it has no unambiguous text form. */
 function keyText(key: unknown): string | undefined {
   if (typeof key === 'string') return key;
   if (typeof key === 'number' || typeof key === 'bigint') return String(key);
@@ -278,7 +295,7 @@ function keyText(key: unknown): string | undefined {
   }
 }
 
-/** Kafka's code, or the class of an error of the application. */
+/** Returns the Kafka error code, or the class name of an application error. */
 function errorType(error: unknown): string {
   if (typeof error === 'object' && error !== null && 'code' in error && typeof error.code === 'string')
     return error.code;

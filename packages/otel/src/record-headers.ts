@@ -1,4 +1,4 @@
-// Trace context in the headers of records: how OpenTelemetry's propagator reads and writes them.
+// Carriers that let an OpenTelemetry propagator read and write record headers.
 
 import type { TextMapGetter, TextMapSetter } from '@opentelemetry/api';
 
@@ -8,7 +8,7 @@ type HeadersRead = Iterable<readonly [string, Uint8Array | null]>;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** Writes over a header of the same name: a record that is sent on carries the context of its new send. */
+/** Replaces an existing header, so that a forwarded record carries the context of its new send. */
 export const headerSetter: TextMapSetter<HeaderList> = {
   set(headers, key, value) {
     const at = headers.findIndex((header) => header.key === key);

@@ -1,6 +1,6 @@
-// Decides whether a path is inside one of a list of directories.
+// Checks whether a path is inside one of a list of directories.
 //
-// Invariants: paths are compared after resolving `..` and symbolic links, so neither leads out of an allowed
+// Invariants: paths are compared after resolving `..` and symbolic links, so neither can escape an allowed
 // directory. A path that does not exist yet is compared by its nearest existing ancestor.
 
 import { readlinkSync, realpathSync } from 'node:fs';

@@ -73,7 +73,11 @@ export function resolvePlaceholders(
   });
 }
 
-/** @param allowed matches the whole name of every variable that may be read. Default: all variables. */
+/**
+ * Creates the provider for `${env:NAME}`.
+ *
+ * @param allowed must match the entire name of every variable that may be read. Default: all variables.
+ */
 export function envProvider(environment: Environment, allowed?: RegExp): ConfigProvider {
   return (reference) => {
     // Kafka also accepts an empty path: ${env::NAME}.
@@ -85,18 +89,26 @@ export function envProvider(environment: Environment, allowed?: RegExp): ConfigP
   };
 }
 
-/** @param allowedPaths the files and directories that may be read. Default: all. */
+/**
+ * Creates the provider for `${file:PATH:KEY}`.
+ *
+ * @param allowedPaths the files and directories that may be read. Default: all.
+ */
 export function fileProvider(allowedPaths?: readonly string[]): ConfigProvider {
   return (reference) => {
     const { path, key } = splitReference(reference);
     const { entries, problems } = parseProperties(readSmallFile(path, allowedPaths));
-    // The parser's messages quote the file.
+    // Do not pass on the parser's messages, because they quote the file.
     if (problems.length > 0) fail(`${path} contains a malformed \\u escape`);
     return entries.findLast((entry) => entry.key === key)?.value ?? fail(`${path} has no property "${key}"`);
   };
 }
 
-/** @param allowedPaths the files and directories that may be read. Default: all. */
+/**
+ * Creates the provider for `${directory:PATH:FILE}`.
+ *
+ * @param allowedPaths the files and directories that may be read. Default: all.
+ */
 export function directoryProvider(allowedPaths?: readonly string[]): ConfigProvider {
   return (reference) => {
     const { path, key } = splitReference(reference);

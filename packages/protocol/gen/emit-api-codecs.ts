@@ -1,4 +1,4 @@
-/** Emits api-codecs.ts: the codecs of every API by its key, loaded when they are asked for. */
+/** Emits api-codecs.ts, which lazily loads the codecs of each API by its key. */
 
 import { lowerCamel } from './names.ts';
 import type { ApiSchema, SchemaFile } from './schema.ts';

@@ -1,4 +1,4 @@
-/** Emits apis.ts: what there is, without loading any codec. */
+/** Emits apis.ts, which lists the APIs without loading any codec. */
 
 import { quote } from './names.ts';
 import type { ApiSchema } from './schema.ts';

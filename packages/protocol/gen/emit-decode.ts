@@ -1,9 +1,10 @@
 /**
- * Emits the functions that read a struct:
+ * Emits the functions that read and write a struct. Each struct has up to three readers, and matching
+ * writers:
  *
- *   readX(r, v)                 one struct: an object literal whose properties are evaluated in wire order, then its tags
- *   readXArray(r, v, n, field)  n of them; puts `field[i]` in front of an error's path
- *   readXField(r, v, field)     one, as a field of another struct; likewise
+ *   readX(r, v)                 reads the fields in wire order into an object literal, then the tagged fields
+ *   readXArray(r, v, n, field)  reads n structs and prepends `field[i]` to the path of an error
+ *   readXField(r, v, field)     reads a nested struct and prepends `field` to the path of an error
  */
 
 import { defaultExpression, isNullable } from './emit-types.ts';
@@ -18,7 +19,7 @@ import {
 import { smallestElement } from './smallest-size.ts';
 import { chooseExpression, chooseStatement, type Condition, inRange } from './version-condition.ts';
 
-/** @param inSteps long arrays of texts too are read so (emit-in-steps.ts) */
+/** @param incremental also reads long string and UUID arrays incrementally (see emit-in-steps.ts) */
 export function emitRead(message: MessageSchema, struct: StructSchema, inSteps = false): string {
   const name = struct.typeName;
   const flexible = isFlexible(message, struct.versions);
@@ -71,7 +72,7 @@ export function emitReadField(struct: StructSchema): string {
 }`;
 }
 
-/** A function of the version, whose parameter is marked as unused when it is. */
+/** Emits a function that takes a version parameter, which is named `_v` if the body does not use it. */
 export function functionText(name: string, parameters: string, result: string, body: string[]): string {
   const version = body.some((line) => /\bv\b/.test(line)) ? 'v' : '_v';
   return `function ${name}(${parameters}, ${version}: number)${result} {\n${body.join('\n')}\n}`;
@@ -124,7 +125,7 @@ function readExpression(
   return `r.${type.element}${suffix}(${lengths}, ${name}${compact})`;
 }
 
-/** The statements that read a tag section into `m`. */
+/** Emits the statements that read the tagged fields into `m`. */
 function readTags(message: MessageSchema, struct: StructSchema, inSteps: boolean): string {
   const tagged = struct.fields.filter((field) => field.tag !== null);
   if (tagged.length === 0) {
@@ -152,7 +153,7 @@ ${cases.join('\n')}
     }`;
 }
 
-/** The reader's and the writer's method of a primitive have one name. */
+/** Returns the method name for a primitive type. Reader and Writer use the same names. */
 export function primitiveMethod(name: PrimitiveName, compact: boolean, orNull: boolean): string {
   if (name !== 'string' && name !== 'bytes' && name !== 'records') return name;
   const base = name === 'string' ? 'String' : 'ByteString';

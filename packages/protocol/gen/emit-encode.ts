@@ -1,6 +1,6 @@
 /**
- * Emits the functions that write a struct: writeX, writeXArray and writeXField, the mirror of emit-decode.ts. A field that
- * the version does not have must hold its default, unless it is ignorable.
+ * The writers mirror the readers. A field that the version lacks must have its default value, unless it is
+ * ignorable.
  */
 
 import { functionText, isFlexible, lengthMethod, primitiveMethod } from './emit-decode.ts';
@@ -9,7 +9,7 @@ import { quote } from './names.ts';
 import { type FieldSchema, intersect, type MessageSchema, type StructSchema } from './schema.ts';
 import { chooseStatement, inRange } from './version-condition.ts';
 
-/** @param inSteps as in emitRead */
+/** @param incremental see `emitRead` */
 export function emitWrite(message: MessageSchema, struct: StructSchema, inSteps = false): string {
   const body: string[] = [];
   for (const field of struct.fields) {
@@ -85,7 +85,8 @@ function writeStatement(
     if (nullable === false) return write;
     if (nullable !== true)
       throw new Error(`${message.name}.${field.name}: a struct is nullable in all its versions or none`);
-    const absent = field.tag === null ? `w.int8(-1, ${name})` : 'w.uvarint(0)'; // Kafka marks null differently in a tag.
+    // Kafka encodes a null struct differently in a tagged field.
+    const absent = field.tag === null ? `w.int8(-1, ${name})` : 'w.uvarint(0)';
     return `if (${value} === null) { ${absent}; } else { w.int8(1, ${name}); ${write} }`;
   }
   const length = choose((compact, orNull) => `w.${lengthMethod(compact, orNull)}(${value}, ${name});`);

@@ -1,6 +1,6 @@
 /**
- * Emits errors.ts from schemas/errors.txt. A line there is one error: its code, name, and what a client may do
- * (\`-\` nothing, \`retry\`, \`refresh\` the metadata and retry), then the message in our own words.
+ * Generates errors.ts from schemas/errors.txt. Each line of that file has an error code, its name, the client
+ * action and a message. The action is `-` (none), `retry`, or `refresh` (refresh metadata, then retry).
  */
 
 import { quote } from './names.ts';

@@ -1,4 +1,4 @@
-/** Emits one codec file: every message of a schema file, its structs, and the imports these use. */
+/** The names that a generated file may import: the module, whether the import is type-only, and the names. */
 
 import { emitRead, emitReadArray, emitReadArrayOrNull, emitReadField } from './emit-decode.ts';
 import { emitWrite, emitWriteArray, emitWriteField } from './emit-encode.ts';
@@ -17,7 +17,11 @@ const IMPORTS: readonly (readonly [file: string, type: boolean, names: readonly 
   ['uuid', false, ['ZERO_UUID', 'isZeroUuid']],
 ];
 
-/** `path` is that of the schema below schemas/, and of the file below src/generated/. */
+/**
+ * Emits the codec file for one schema file.
+ *
+ * @param path the path relative to schemas/, which is also the output path relative to src/generated/
+ */
 export function emitFile(path: string, schema: SchemaFile): string {
   const parts = schema.messages.flatMap(emitMessage);
   if (schema.kind === 'record') {
@@ -73,7 +77,7 @@ function structFunctions(message: MessageSchema, struct: StructSchema): string[]
   ];
 }
 
-/** Drops the functions that nothing in the file calls, and those that only such functions called. */
+/** Repeatedly removes functions that nothing else in the file calls. */
 export function prune(parts: readonly string[]): string[] {
   let kept = [...parts];
   for (;;) {

@@ -1,6 +1,7 @@
 /**
- * Emits in-steps/NAME.ts: what reads an API's request and writes its response in steps (src/in-steps.ts says why). It is the code of the codec, whose
- * functions that go through arrays become generators.
+ * Emits incremental/NAME.ts, which decodes the request and encodes the response of an API incrementally (see
+ * src/in-steps.ts). The code is that of the normal codec, except that functions that iterate over arrays
+ * become generators.
  */
 
 import { emitRead, emitReadArray, emitReadArrayOrNull, emitReadField } from './emit-decode.ts';
@@ -79,7 +80,7 @@ function structsOf(message: MessageSchema): MessageSchema['structs'] {
   return [message.root, ...message.structs.filter((struct) => struct !== message.root)];
 }
 
-/** The functions that go through an array, and those that call them. */
+/** Returns the names of the functions that iterate over an array, and of their transitive callers. */
 function generatorsAmong(functions: readonly string[]): ReadonlySet<string> {
   const generators = new Set(
     functions.filter((text) => LOOP.test(text) || text.includes('yield* ')).map(nameOf),
@@ -93,7 +94,7 @@ function generatorsAmong(functions: readonly string[]): ReadonlySet<string> {
   return generators;
 }
 
-/** Over the elements of an array: one line. */
+/** Matches a single-line loop over array elements. */
 const LOOP = /^( +for \([^)]*i\+\+\)) (.*)$/m;
 
 function nameOf(text: string): string {

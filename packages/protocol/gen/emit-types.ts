@@ -1,4 +1,4 @@
-/** Emits a struct's interface and its `new` function, which fills in the schema's defaults. */
+/** The TypeScript type of each primitive. */
 
 import { lowerCamel, quote } from './names.ts';
 import {
@@ -48,7 +48,10 @@ export function emitInterface(message: MessageSchema, struct: StructSchema): str
   return `${title === '' ? '' : `/** ${title} */\n`}export interface ${struct.typeName} {\n${lines.join('\n')}\n}`;
 }
 
-/** One literal, field by field: several times as fast as Object.assign, and the shape that decoding makes. */
+/**
+ * Emits the `newX` factory, which applies the schema defaults. It uses one object literal, which is several
+ * times faster than Object.assign and has the same shape as a decoded message.
+ */
 export function emitNew(message: MessageSchema, struct: StructSchema): string {
   const name = struct.typeName;
   const fields = struct.fields.map((field) => {
@@ -72,7 +75,10 @@ export function emitNew(message: MessageSchema, struct: StructSchema): string {
   ].join('\n');
 }
 
-/** The default as an expression; objects are new each time, except for the shared zero uuid and empty bytes. */
+/**
+ * Returns an expression for the default value. It creates new objects, except for the shared zero UUID and
+ * empty bytes.
+ */
 export function defaultExpression(field: FieldSchema): string {
   if (field.default === null) return 'null';
   if (typeof field.default === 'object') {
@@ -92,7 +98,7 @@ export function defaultExpression(field: FieldSchema): string {
   return field.default === Number.MAX_SAFE_INTEGER ? 'Number.MAX_SAFE_INTEGER' : String(field.default);
 }
 
-/** An expression that is true when the field of `m` differs from its default. */
+/** Returns an expression that is true if the field of `m` differs from its default. */
 export function differsFromDefault(field: FieldSchema): string {
   const value = `m.${field.name}`;
   const orNull = isNullable(field) && field.default !== null ? `${value} === null || ` : '';
@@ -113,13 +119,13 @@ export function emitIsDefault(message: MessageSchema, struct: StructSchema): str
   return `function isDefault${struct.typeName}(m: ${struct.typeName}): boolean {\n  return !(${tests.join(' || ')});\n}`;
 }
 
-/** Name of the message's codec constant. */
+/** Returns the name of the codec constant for the message. */
 export function codecName(message: MessageSchema): string {
   return lowerCamel(message.name);
 }
 
 function fieldType(message: MessageSchema, field: FieldSchema): string {
-  // Whoever answers with records has them in several pieces; decoding gives one.
+  // A response may be encoded from several record buffers. Decoding always returns one.
   if (message.name.endsWith('Response') && field.type.kind === 'primitive' && field.type.name === 'records') {
     return `Uint8Array | readonly Uint8Array[]${isNullable(field) ? ' | null' : ''}`;
   }

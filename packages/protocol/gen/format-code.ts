@@ -1,4 +1,7 @@
-/** Formats emitted code like the rest of the house, so that the emitters need not care about lines and indentation. */
+/**
+ * The formatter config of the repository. Formatting the output lets the emitters ignore line breaks and
+ * indentation.
+ */
 
 import { readFileSync } from 'node:fs';
 import { format, type FormatConfig } from 'oxfmt';

@@ -6,12 +6,12 @@ import { Writer } from '../src/writer.ts';
 import { type CodecUnderTest, generatedCodecs } from './generated-codecs.ts';
 import { type RandomBelow, randomBelow, randomMessage } from './random-message.ts';
 
-/** Damaged messages of each message and version. */
+/** The number of corrupted inputs per message type and version. */
 const RUNS = 60;
 
 const codecs = await generatedCodecs();
 
-/** Decodes; whether the bytes were a message. Anything thrown but a DecodeError fails the test. */
+/** Returns whether the bytes decode. Any error other than a DecodeError fails the test. */
 function survives({ codec }: CodecUnderTest, bytes: Uint8Array, version: number): boolean {
   try {
     const reader = new Reader(bytes);
@@ -30,7 +30,7 @@ function encode({ message, codec }: CodecUnderTest, version: number, random: Ran
   return writer.toBytes();
 }
 
-/** Cut, flipped, overwritten with the ends of number types, or with bytes put in or taken out. */
+/** Truncates the bytes, flips a bit, writes boundary values, or inserts or deletes bytes. */
 function damage(bytes: Uint8Array, random: RandomBelow): Uint8Array {
   const damaged = Buffer.from(bytes);
   if (damaged.length === 0) return Buffer.from([random(256)]);

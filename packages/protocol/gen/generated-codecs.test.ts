@@ -8,7 +8,7 @@ import { type CodecUnderTest, generatedCodecs } from './generated-codecs.ts';
 import { interpretDecode, interpretEncode, type StructValue } from './interpreter.ts';
 import { randomBelow, randomMessage } from './random-message.ts';
 
-/** Random messages of each message and version. */
+/** The number of random messages per message type and version. */
 const RUNS = 12;
 
 const codecs = await generatedCodecs();
@@ -29,7 +29,7 @@ function decode({ codec }: CodecUnderTest, bytes: Uint8Array, version: number): 
   return message;
 }
 
-/** Views compare by content, whatever class of bytes they are. */
+/** Converts byte arrays to hex, so that Buffer and Uint8Array compare by content. */
 function plain(value: unknown): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString('hex');
   if (Array.isArray(value)) return value.map(plain);

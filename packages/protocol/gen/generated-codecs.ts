@@ -1,4 +1,4 @@
-/** Every generated codec beside its schema, for tests that go over all of them. */
+/** A generated codec with its schema, for tests that iterate over all codecs. */
 
 import type { Codec } from '../src/codec.ts';
 import { codecName } from './emit-types.ts';

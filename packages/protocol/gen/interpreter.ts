@@ -1,7 +1,7 @@
 /**
- * The oracle: encodes and decodes by walking the schema, one field at a time. Slow, plain, and made without the reader,
- * the writer and the emitters, so that a mistake in them shows as a difference. Messages look as those of the generated
- * codecs. Malformed input throws some error or other; only tests use this.
+ * A reference encoder and decoder for tests. It interprets the schema field by field and shares no code with
+ * Reader, Writer or the emitters, so a bug in those shows up as a difference. Messages have the same shape as
+ * in the generated codecs. Malformed input throws an unspecified error.
  */
 
 import {
@@ -221,7 +221,7 @@ function decodeField(message: MessageSchema, field: FieldSchema, source: Source,
   });
 }
 
-/** The length in front of a value; undefined for values of fixed size. */
+/** Reads the length prefix of a value. Returns undefined for fixed-size types. */
 function lengthOf(type: FieldType, source: Source, flexible: boolean): number | undefined {
   if (type.kind === 'primitive' && !['string', 'bytes', 'records'].includes(type.name)) return undefined;
   if (flexible) return takeUvarint(source) - 1;

@@ -1,11 +1,11 @@
-/** Reads every file of schemas/ into the model, in a fixed order: APIs by key, then headers and records by name. */
+/** Loads all files in schemas/ in a fixed order: APIs by key, then headers and records by name. */
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { nameStructs, parseSchema } from './parse-schema.ts';
 import type { ApiSchema, SchemaFile } from './schema.ts';
 
-/** Names that the generated files import or that are global types they use. */
+/** Names that the generated files import or use as global types. */
 const RESERVED: ReadonlySet<string> = new Set([
   'Reader',
   'Writer',
@@ -16,7 +16,10 @@ const RESERVED: ReadonlySet<string> = new Set([
 ]);
 
 export interface NamedSchema {
-  /** Path below schemas/ without the ending, e.g. `produce` or `records/offset-commit`: the generated file's path too. */
+  /**
+   * The path relative to schemas/, without extension, for example `produce` or `records/offset-commit`. The
+   * generated file has the same path.
+   */
   readonly path: string;
   readonly schema: SchemaFile;
 }

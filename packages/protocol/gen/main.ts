@@ -1,6 +1,6 @@
 /**
- * `npm run gen`: writes packages/protocol/src/generated/ from schemas/. With `--check` it writes nothing and exits with 1
- * when a file there differs from what it would write, is missing, or has no schema.
+ * `npm run gen` writes packages/protocol/src/generated/ from schemas/. With `--check`, it writes nothing and
+ * exits with status 1 if a generated file is outdated, is missing or has no schema.
  */
 
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -37,7 +37,7 @@ if (check) {
   console.log(`${wanted.size} files, ${stale.length} written, ${orphans.length} removed`);
 }
 
-/** Every file's text by its path below src/generated/. */
+/** Returns the content of each file by its path relative to src/generated/. */
 async function generate(): Promise<Map<string, string>> {
   const schemas = loadSchemas();
   const files = new Map<string, string>();

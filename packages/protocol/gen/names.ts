@@ -1,4 +1,4 @@
-/** Spelling: Kafka's CamelCase names as file names, constants and values. */
+/** Converts Kafka's CamelCase names for use in generated code. */
 
 /** `OffsetCommitKey` -> `offsetCommitKey`. */
 export function lowerCamel(name: string): string {
@@ -10,7 +10,7 @@ export function upperSnake(name: string): string {
   return name.replace(/([a-z0-9])([A-Z])/g, '$1_$2').toUpperCase();
 }
 
-/** A string literal in the generated code's style. */
+/** Returns a single-quoted string literal. */
 export function quote(text: string): string {
   return `'${text.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`;
 }

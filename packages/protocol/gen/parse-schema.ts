@@ -1,27 +1,28 @@
 /**
- * The notation of schemas/*.schema, and its parser.
+ * Parses the notation of schemas/*.schema.
  *
- *   # Appends record batches to partitions.                   the purpose: becomes the codec file's comment
+ *   # Appends record batches to partitions.           becomes the header comment of the codec file
  *   api Produce key 0, versions 3-13, flexible 9+, on broker
  *
- *   request                                                   then its fields, two spaces a level
+ *   request                                           fields follow, indented two spaces per level
  *     transactionalId: string? = null
- *     topicData: [TopicProduceData]                           an array of structs, whose fields follow one level deeper
- *       name: string 3-12 ignorable                           only in versions 3 to 12
+ *     topicData: [TopicProduceData]                   an array of structs, whose fields are indented
+ *       name: string 3-12 ignorable                   only in versions 3 to 12
  *       topicId: uuid 13+ ignorable
  *   response
- *     currentLeader: LeaderIdAndEpoch 10+ tag 0               a tagged field
- *     errorMessage: string?2+ 1+                              in versions 1 and later, null allowed from 2
+ *     currentLeader: LeaderIdAndEpoch 10+ tag 0       a tagged field
+ *     errorMessage: string?2+ 1+                      since version 1, nullable since version 2
  *
- *     struct LeaderIdAndEpoch                                 a struct used by name in several places
+ *     struct LeaderIdAndEpoch                         a named struct that several fields can use
  *       leaderId: int32 = -1
  *
- * Other files open with `record NAME type N` and have a `key` and a `value` section with versions of their own, or with
- * `data NAME versions ...` / `header NAME versions ...` and have the fields right below.
+ * A file that starts with `record NAME type N` has a `key` and a `value` section, each with its own versions.
+ * A file that starts with `data NAME versions ...` or `header NAME versions ...` lists its fields directly.
  *
- * A field is `name: type [versions] [tag N] [= default] [ignorable] [rigid]`. Types: bool int8 int16 uint16
- * int32 uint32 int64 float64 uuid string bytes records, bits64 (an int64 which is a hash, so a bigint), a struct, or one of
- * them in brackets; `?` makes it nullable. Fields without versions are in all versions of what they stand in.
+ * A field is `name: type [versions] [tag N] [= default] [ignorable] [rigid]`. The primitive types are bool,
+ * int8, int16, uint16, int32, uint32, int64, float64, uuid, string, bytes, records and bits64 (an int64 hash,
+ * decoded as a bigint). A type may also be a struct name. Brackets make an array, and `?` makes the field
+ * nullable. A field without versions is in all versions of its parent.
  */
 
 import {
@@ -60,7 +61,7 @@ interface Line {
   readonly text: string;
 }
 
-/** A schema file that does not follow the notation: tells the line. */
+/** A syntax error in a schema file. The message includes the line. */
 export class SchemaError extends Error {
   constructor(file: string, line: Line | undefined, reason: string) {
     super(line === undefined ? `${file}: ${reason}` : `${file}:${line.number}: ${reason}: ${line.text}`);
@@ -180,7 +181,7 @@ class Parser {
     return { ...section, root, structs: this.#order };
   }
 
-  /** Shared structs may be used above their definition: name them first. */
+  /** Declares the named structs first, because they may be used before their definition. */
   #declareShared(versions: VersionRange): void {
     for (let i = this.#next; i < this.#lines.length && this.#lines[i]!.depth > 0; i++) {
       const name = /^struct (\w+)$/.exec(this.#lines[i]!.text)?.[1];
@@ -314,8 +315,8 @@ class Parser {
 }
 
 /**
- * Interfaces of one file must not share a name: a struct that occurs in both messages, or like a message or a global type,
- * gets its message's name in front.
+ * Gives each struct a type name that is unique in its file. A duplicate or reserved name is prefixed with the
+ * message name.
  */
 export function nameStructs(messages: readonly MessageSchema[], reserved: ReadonlySet<string>): void {
   const count = new Map<string, number>();

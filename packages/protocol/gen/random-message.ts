@@ -1,6 +1,6 @@
 /**
- * Random messages for tests. Edge cases are as likely as ordinary values: empty, null, default, the ends of a type, text
- * that is not ASCII. The same seed makes the same message.
+ * Generates random messages for tests, deterministically from a seed. Edge cases are frequent: empty, null,
+ * default and boundary values, and non-ASCII text.
  */
 
 import { interpretDefault, type StructValue, type Value } from './interpreter.ts';
@@ -12,10 +12,10 @@ import {
   type StructSchema,
 } from './schema.ts';
 
-/** An integer from 0 to below `limit`. */
+/** Returns an integer from 0 to `limit - 1`. */
 export type RandomBelow = (limit: number) => number;
 
-/** A small generator (mulberry32): good enough for test data, and the same everywhere. */
+/** Creates a mulberry32 generator, which is portable and good enough for test data. */
 export function randomBelow(seed: number): RandomBelow {
   let state = seed | 0;
   return (limit) => {
@@ -27,8 +27,8 @@ export function randomBelow(seed: number): RandomBelow {
 }
 
 /**
- * A message that `version` can carry. With `careless`, fields are set and null whether or not the version allows it:
- * such a message may be refused.
+ * Generates a message that is valid in `version`. With `allowInvalid`, fields may be set or null even if the
+ * version forbids it, so encoding may fail.
  */
 export function randomMessage(
   message: MessageSchema,
@@ -62,7 +62,7 @@ function randomStruct(context: Context, struct: StructSchema, depth: number): St
   return value;
 }
 
-/** A field that is not in the version keeps its default, which may be null although the version never carries null. */
+/** A field that the version lacks keeps its default, which may be null. */
 function mayBeNull(context: Context, field: FieldSchema): boolean {
   return (
     contains(field.nullable, context.version) ||

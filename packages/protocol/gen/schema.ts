@@ -1,12 +1,13 @@
 /**
- * The model of a schema file: what the parser produces and the emitters, the oracle and the random messages read.
+ * The parsed form of a schema file. The emitters, the interpreter and the random message generator read it.
  *
- *   ApiSchema | RecordSchema | SoloSchema          one file in schemas/
- *     MessageSchema                                one thing with an encoding of its own
- *       StructSchema                               its root, and every struct below it
- *         FieldSchema                              in wire order, each with the versions that carry it
+ *   ApiSchema | RecordSchema | StandaloneSchema    one file in schemas/
+ *     MessageSchema                                one independently encoded message
+ *       StructSchema                               the root struct and all nested structs
+ *         FieldSchema                              in wire order, each with its version range
  *
- * Version ranges are closed on both ends and already cut to the message's own versions, so `from > to` means "never".
+ * Version ranges are inclusive and already clamped to the versions of the message. `from > to` means no
+ * version.
  */
 
 export interface VersionRange {
@@ -34,7 +35,10 @@ export type FieldType =
   | { readonly kind: 'struct'; readonly struct: StructSchema }
   | { readonly kind: 'array'; readonly element: PrimitiveName | StructSchema };
 
-/** `max` is the largest safe integer, which an int64 writes as 2^63-1. */
+/**
+ * The default value of a field. `max` in a schema becomes Number.MAX_SAFE_INTEGER, which an int64 encodes as
+ * 2^63-1.
+ */
 export type DefaultValue =
   | number
   | bigint
@@ -47,36 +51,39 @@ export interface FieldSchema {
   readonly name: string;
   readonly type: FieldType;
   readonly versions: VersionRange;
-  /** Versions in which null may be on the wire. */
+  /** The versions in which the field may be null. */
   readonly nullable: VersionRange;
-  /** Written in the tag section under this number, or null for an ordinary field. */
+  /** The tag number of a tagged field, or null for a regular field. */
   readonly tag: number | null;
   readonly default: DefaultValue;
-  /** A version that cannot carry a non-default value drops it instead of failing. */
+  /** Whether a version without this field drops a non-default value instead of failing. */
   readonly ignorable: boolean;
-  /** Keeps the old length prefix in flexible versions too (only the request header's client id). */
+  /**
+   * Whether the field keeps its non-compact length prefix in flexible versions. Only the client ID in the
+   * request header does.
+   */
   readonly rigid: boolean;
 }
 
 export interface StructSchema {
-  /** Kafka's name. */
+  /** The name in Kafka's schema. */
   readonly name: string;
-  /** Name of the TypeScript interface: unique in its file. */
+  /** The name of the TypeScript interface, which is unique within its file. */
   typeName: string;
-  /** Versions in which the struct can occur. */
+  /** The versions in which the struct can occur. */
   readonly versions: VersionRange;
   readonly fields: FieldSchema[];
 }
 
 export interface MessageSchema {
   readonly name: string;
-  /** -1 when the message belongs to no API. */
+  /** -1 if the message does not belong to an API. */
   readonly apiKey: number;
   readonly versions: VersionRange;
-  /** First version with compact lengths and tag sections; Infinity when there is none. */
+  /** The first version with compact lengths and tagged fields, or Infinity if there is none. */
   readonly flexibleFrom: number;
   readonly root: StructSchema;
-  /** All structs; the root is the last. */
+  /** All structs of the message. The root is last. */
   readonly structs: StructSchema[];
 }
 
@@ -96,7 +103,7 @@ export interface RecordSchema {
   readonly kind: 'record';
   readonly name: string;
   readonly note: string;
-  /** The number in front of the key's fields in the partition: which kind of record it is. */
+  /** The record type, which is stored at the start of the key. */
   readonly type: number;
   readonly messages: readonly MessageSchema[];
 }
@@ -131,7 +138,7 @@ export function versionsOf(range: VersionRange): number[] {
   return versions;
 }
 
-/** The struct a field holds, itself or as array element; null for the others. */
+/** Returns the struct type of a field or of its array elements. Returns null for primitive types. */
 export function structOf(type: FieldType): StructSchema | null {
   if (type.kind === 'struct') return type.struct;
   return type.kind === 'array' && typeof type.element !== 'string' ? type.element : null;

@@ -1,7 +1,4 @@
-/**
- * The fewest bytes that a value can take on the wire. Decoders refuse an array length that the bytes left cannot hold at
- * this size per element, so it must never be more than what a real value takes, and never zero.
- */
+/** The wire sizes of the fixed-size primitives. */
 
 import {
   contains,
@@ -27,7 +24,13 @@ const FIXED: Partial<Record<PrimitiveName, number>> = {
   uuid: 16,
 };
 
-/** Smallest size of an array's element over the versions of `known` that are flexible, or over those that are not. */
+/**
+ * Returns the minimum wire size of an array element across the flexible, or the non-flexible, versions in
+ * `known`.
+ *
+ * Decoders reject an array length that cannot fit into the remaining bytes at this size. So the result must
+ * be positive and must never exceed the size of a valid element.
+ */
 export function smallestElement(
   message: MessageSchema,
   element: PrimitiveName | StructSchema,

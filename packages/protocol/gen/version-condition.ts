@@ -1,14 +1,14 @@
 /**
- * Conditions on the version `v`, as short as what is known about it allows: inside a struct that exists only from version
- * 12 on, a field of 10+ needs no condition at all.
+ * Builds minimal conditions on the version `v`. For example, a field with versions 10+ needs no condition
+ * inside a struct that exists only since version 12.
  */
 
 import { intersect, isEmptyRange, type VersionRange } from './schema.ts';
 
-/** true: always; false: never; otherwise an expression of `v`. */
+/** A constant, or the source text of an expression of `v`. */
 export type Condition = boolean | string;
 
-/** Whether `v`, which is in `known`, is in `range`. */
+/** Returns the condition for `v` being in `range`, given that it is in `known`. */
 export function inRange(range: VersionRange, known: VersionRange): Condition {
   const both = intersect(range, known);
   if (isEmptyRange(both)) return false;
@@ -20,13 +20,13 @@ export function inRange(range: VersionRange, known: VersionRange): Condition {
   return low ? `v >= ${both.from}` : `v <= ${both.to}`;
 }
 
-/** An expression that is `yes` where the condition holds. */
+/** Returns an expression that evaluates `yes` if the condition holds and `no` otherwise. */
 export function chooseExpression(condition: Condition, yes: string, no: string): string {
   if (condition === true || yes === no) return yes;
   return condition === false ? no : `(${condition} ? ${yes} : ${no})`;
 }
 
-/** A statement that is `yes` where the condition holds. */
+/** Returns a statement that runs `yes` if the condition holds and `no` otherwise. */
 export function chooseStatement(condition: Condition, yes: string, no: string): string {
   if (condition === true || yes === no) return yes;
   if (condition === false) return no;

@@ -1,11 +1,11 @@
 /**
- * What a generated codec is: one TypeScript type for all versions of a message, read and written in each of them.
+ * The interface of a generated codec. One TypeScript type covers all versions of a message.
  *
- * - Decoding gives fields that the version does not have their defaults.
- * - Encoding refuses (EncodeError) a value other than the default in a version that cannot carry it, unless Kafka's
- *   schema calls the field ignorable: then it is left out.
- * - Tagged fields unknown here are kept in `unknownTaggedFields` and written again.
- * - int64 fields are safe integers; the largest of them stands for all that is larger on the wire, the smallest for all that is smaller.
+ * - Decoding sets fields that the version lacks to their defaults.
+ * - Encoding throws EncodeError if a field that the version lacks has a non-default value. Fields that
+ *   Kafka's schema marks as ignorable are omitted instead.
+ * - Unknown tagged fields are kept in `unknownTaggedFields` and are written back on encoding.
+ * - int64 fields are numbers. Values outside the safe integer range are clamped to it.
  */
 
 import { DecodeError, EncodeError, inMessage } from './protocol-error.ts';
@@ -13,21 +13,31 @@ import type { Reader, UnknownTaggedField } from './reader.ts';
 import type { Writer } from './writer.ts';
 
 export interface Codec<T> {
-  /** Kafka's name of the message, e.g. `ProduceRequest`. */
+  /** Kafka's name for the message, for example `ProduceRequest`. */
   readonly name: string;
-  /** Key of the API; -1 for messages of none: headers and records. */
+  /** The API key, or -1 for headers and records. */
   readonly apiKey: number;
   readonly lowestVersion: number;
   readonly highestVersion: number;
-  /** First flexible version (KIP-482); Infinity when there is none. */
+  /** The first flexible version (KIP-482), or Infinity if there is none. */
   readonly flexibleFrom: number;
-  /** Reads one message; the caller decides whether bytes may be left over (`reader.expectEnd()`). Throws a DecodeError. */
+  /**
+   * Reads one message. Call `reader.expectEnd()` afterwards to reject trailing bytes.
+   *
+   * @throws DecodeError
+   */
   decode(reader: Reader, version: number): T;
-  /** Appends the message. Throws an EncodeError, after which the writer is of no use. */
+  /**
+   * Appends the message to the writer.
+   *
+   * @throws EncodeError, after which the writer must be discarded
+   */
   encode(writer: Writer, message: T, version: number): void;
 }
 
-/** The shared frame of all generated codecs: version check, and the message's name in errors. */
+/**
+ * Wraps the generated read and write functions. It checks the version and adds the message name to errors.
+ */
 export function defineCodec<T>(
   name: string,
   apiKey: number,
@@ -65,15 +75,18 @@ export function defineCodec<T>(
   };
 }
 
-/** For generated code: the default of bytes. Shared, so nobody may have a reason to write into it: it has no bytes. */
+/** For generated code: the default value of a bytes field. It is safe to share because it is empty. */
 export const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
-/** For generated code: a value that the version cannot carry. */
+/** For generated code: creates the error for a value that the version cannot represent. */
 export function notInVersion(field: string): EncodeError {
   return new EncodeError(field, 'has a value, but this version has no such field');
 }
 
-/** For generated code: how many unknown tagged fields there are; refuses one whose tag the version defines itself. */
+/**
+ * For generated code: counts the unknown tagged fields. Throws if a tag is duplicated or belongs to a known
+ * field.
+ */
 export function countUnknownTags(fields: readonly UnknownTaggedField[], known: readonly number[]): number {
   const tags = new Set(known);
   for (const { tag } of fields) {
@@ -84,7 +97,10 @@ export function countUnknownTags(fields: readonly UnknownTaggedField[], known: r
   return fields.length;
 }
 
-/** For generated code: a version without tag sections cannot carry unknown tagged fields. */
+/**
+ * For generated code: throws if there are unknown tagged fields, which a non-flexible version cannot
+ * represent.
+ */
 export function refuseUnknownTags(fields: readonly UnknownTaggedField[] | undefined): void {
   if (fields !== undefined && fields.length > 0) throw notInVersion('unknownTaggedFields');
 }

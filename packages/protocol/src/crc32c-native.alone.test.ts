@@ -1,4 +1,4 @@
-// In a process of its own: others have loaded the library long before.
+// Runs in its own process, because other tests would already have loaded the library.
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';
 import { test } from 'node:test';

@@ -1,15 +1,15 @@
-// CRC-32C by a native library (SSE 4.2 or the ARM CRC instructions), for Node.
+// Computes CRC-32C in Node with a native library that uses SSE 4.2 or the ARM CRC instructions.
 //
-// A call into native code costs as much as 200 bytes of checksum in JavaScript, so short inputs stay there. The library itself takes 6 MB of memory:
-// it is loaded by the first input that is worth it, which a program that sends small records one by one never has. Where it is not installed, or not
-// made for the platform, all inputs stay in JavaScript.
+// A native call costs as much as checksumming 200 bytes in JavaScript, so short inputs use JavaScript. The
+// library takes 6 MB of memory, so it is loaded only for the first large input. If it is unavailable, all
+// inputs use JavaScript.
 
 import { crc32Library } from './compression/native-library.ts';
 import { crc32cEngine as tableCrc32c } from './crc32c-table.ts';
 
-/** Inputs shorter than this (in bytes) are cheaper in JavaScript than a call into native code. */
+/** Inputs shorter than this many bytes are faster in JavaScript. */
 export const NATIVE_CRC_MIN_SIZE = 192;
-/** Inputs shorter than this (in bytes), some 4 µs of JavaScript, do not load the library. */
+/** Inputs shorter than this many bytes (about 4 µs in JavaScript) do not trigger loading the library. */
 export const NATIVE_CRC_LOADED_FROM = 4096;
 
 type Crc32c = (bytes: Uint8Array, previous: number) => number;

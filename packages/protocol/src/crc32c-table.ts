@@ -1,10 +1,11 @@
-// CRC-32C in plain JavaScript: where there is no native library, for short inputs, and as the oracle of the tests.
+// Computes CRC-32C in plain JavaScript. It is used for short inputs, when the native library is unavailable,
+// and as the reference in tests.
 //
-// Eight bytes a step ("slicing by 8"): table k holds the checksum of a byte that is followed by k zero bytes, so the
-// eight look-ups of a step do not wait for each other.
+// The algorithm is slicing-by-8. Table k holds the checksum of a byte followed by k zero bytes, so the eight
+// lookups of a step are independent.
 //
 //   crc  b0 b1 b2 b3  b4 b5 b6 b7      low word  = crc xor b0..b3 (little-endian)
-//        T7 T6 T5 T4  T3 T2 T1 T0      new crc   = xor of one look-up per byte
+//        T7 T6 T5 T4  T3 T2 T1 T0      new crc   = xor of one lookup per byte
 
 /** The polynomial 0x1EDC6F41 with its bits reversed. */
 const POLYNOMIAL = 0x82f63b78;
@@ -14,8 +15,8 @@ const tables = buildTables();
 
 function buildTables(): Int32Array {
   const result = new Int32Array(256 * TABLE_COUNT);
-  // Each bit has its checksum, and that of a byte is the xor of those of its bits. The loops are short on purpose: a process that has just started would
-  // otherwise load V8's compiler for them, 5 MB.
+  // The checksum of a byte is the XOR of the checksums of its bits. This keeps the loops short. Longer loops
+  // would trigger V8's optimizing compiler at startup, which costs 5 MB.
   for (let bit = 128, crc = 1; bit > 0; bit >>= 1) {
     crc = (crc & 1) === 0 ? crc >>> 1 : (crc >>> 1) ^ POLYNOMIAL;
     for (let byte = 0; byte < 256; byte += 2 * bit) result[byte + bit] = result[byte]! ^ crc;

@@ -1,4 +1,4 @@
-// CRC-32C: published vectors, and the native engine against the table-driven one.
+// Checks CRC-32C against published vectors, and the native engine against the table-driven one.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -19,7 +19,7 @@ const vectors: readonly (readonly [string, Uint8Array, number])[] = [
   ['123456789', ascii.encode('123456789'), 0xe3069283],
 ];
 
-/** One bit at a time, as the polynomial is defined. */
+/** The reference implementation, which processes one bit at a time. */
 function bitwise(bytes: Uint8Array, previous = 0): number {
   let crc = ~previous;
   for (const byte of bytes) {

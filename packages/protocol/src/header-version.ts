@@ -1,17 +1,17 @@
 /**
- * Which version of the headers goes with a request: flexible requests have flexible headers. One exception: ApiVersions
- * is answered with response header v0 in all versions, because a client reads that answer before it knows what the broker
- * speaks (KIP-511).
+ * Selects the header version for a request or response. Flexible API versions use flexible headers. The
+ * exception is the ApiVersions response, which always uses header v0, because the client parses it before it
+ * knows which versions the broker supports (KIP-511).
  */
 
 import { ApiKey, APIS } from './generated/apis.ts';
 
-/** Version of the request header (1 or 2); 1 for an API that does not exist. */
+/** Returns the request header version, 1 or 2. Returns 1 for an unknown API key. */
 export function requestHeaderVersion(apiKey: number, apiVersion: number): number {
   return isFlexible(apiKey, apiVersion) ? 2 : 1;
 }
 
-/** Version of the response header (0 or 1); 0 for an API that does not exist. */
+/** Returns the response header version, 0 or 1. Returns 0 for an unknown API key. */
 export function responseHeaderVersion(apiKey: number, apiVersion: number): number {
   return apiKey !== ApiKey.ApiVersions && isFlexible(apiKey, apiVersion) ? 1 : 0;
 }

@@ -1,20 +1,22 @@
 /**
- * Messages of very many array elements, read and written in steps: a frame of half a million takes hundreds of milliseconds, in which an event loop
- * would serve nobody else.
+ * Support for decoding and encoding very large messages incrementally. A message with 500,000 array elements
+ * would otherwise block the event loop for hundreds of milliseconds.
  *
- *   generated codec                    all at once; `TooManyAtOnce` when that would take long
- *   generated/in-steps/, a generator   the same bytes and the same messages; yields every few hundred elements
+ *   generated codec           runs synchronously, and throws `TooManyElements` above an element limit
+ *   generated/incremental/    generators that yield every few hundred elements
  *
- * What must stay true: both give the same; the files in steps are loaded when the first long message comes.
+ * Invariants:
+ * - Both forms produce the same bytes and the same messages.
+ * - An incremental codec is loaded only when the first large message needs it.
  */
 
 import type { Reader } from './reader.ts';
 import type { Writer } from './writer.ts';
 
-/** Elements that are read or written at once; they take about two milliseconds. */
+/** The maximum number of array elements to process without yielding. This many take about 2 ms. */
 export const AT_ONCE_ELEMENTS = 5000;
 
-/** Both directions as a server needs them. Undefined where the message has no arrays. */
+/** The server-side incremental codec of one API. A function is undefined if its message has no arrays. */
 export interface ApiInSteps {
   readonly readRequest: ((reader: Reader, version: number) => Generator<undefined, object>) | undefined;
   readonly writeResponse:
@@ -22,7 +24,7 @@ export interface ApiInSteps {
     | undefined;
 }
 
-/** For generated code: an array of primitives, in steps. `read` and `write` are of so many elements at once. */
+/** For generated code: reads an array of primitives in chunks. `read` reads the given number of elements. */
 export function* readElements<Element>(
   length: number,
   read: (length: number) => Element[],
@@ -35,7 +37,7 @@ export function* readElements<Element>(
   return array;
 }
 
-/** @param length below 0 for null */
+/** @param length negative for a null array */
 export function* readElementsOrNull<Element>(
   length: number,
   read: (length: number) => Element[],

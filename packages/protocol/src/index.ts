@@ -1,13 +1,13 @@
 /**
- * @moldau/protocol: bytes <-> messages of Kafka's wire protocol. Pure: no I/O, and nothing of Node that a browser lacks.
+ * @moldau/protocol encodes and decodes the Kafka wire protocol. It performs no I/O and also runs in a
+ *   browser.
  *
- *   schemas/*.schema --npm run gen--> src/generated/*.ts       one codec file per API, generated/records/ for the layouts
- *                                                              of internal topics; import the ones you need:
- *
+ * `npm run gen` generates one codec file per API in src/generated/ from schemas/*.schema. The record formats
+ * of internal topics are in generated/records/. Import only the codecs that you need:
  *   import { newProduceResponse, produceRequest } from '@moldau/protocol/generated/produce.ts';
  *   const request = produceRequest.decode(reader, version);
  *
- * This file has what all of them share. It loads no codec, so that a program loads only those it uses.
+ * This entry point exports the shared types and helpers. It does not load any codec.
  */
 
 export type { Codec } from './codec.ts';

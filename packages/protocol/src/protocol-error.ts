@@ -1,18 +1,18 @@
 /**
- * What goes wrong between bytes and messages. Both errors say which message and version, the path of the field and why:
- *
+ * The base class of decode and encode errors. The error text contains the message name, version, field path
+ * and reason:
  *   FetchRequest v12: topics[3].partitions[0].fetchOffset: 2 bytes left, 8 needed (at byte 118)
  *
- * The path costs nothing while all is well: a read or write that fails throws with its own field name, and each array and
- * struct that the error passes on its way up puts its own name in front.
+ * Tracking the path costs nothing on success. A failed read or write throws with its own field name, and each
+ * enclosing array and struct prepends its name as the error propagates.
  */
 
 abstract class FieldError extends Error {
-  /** The message's name and version; empty until the error has left the codec. */
+  /** The message name and version. Empty until the error leaves the codec. */
   where = '';
-  /** Path of the field, e.g. `topics[3].partitions[0].fetchOffset`. */
+  /** The field path, for example `topics[3].partitions[0].fetchOffset`. */
   path: string;
-  /** What is wrong, without the path. */
+  /** The reason, without the path. */
   readonly reason: string;
 
   constructor(path: string, reason: string) {
@@ -27,10 +27,12 @@ abstract class FieldError extends Error {
   }
 }
 
-/** The bytes are not a message of that kind and version: truncated, oversized, or hostile. */
+/**
+ * The bytes are not a valid message of this type and version. They may be truncated, oversized or malicious.
+ */
 export class DecodeError extends FieldError {
   readonly code = 'ERR_PROTOCOL_DECODE';
-  /** Where in the reader's bytes the field begins. */
+  /** The position of the field in the input. */
   readonly position: number;
 
   constructor(path: string, reason: string, position: number) {
@@ -43,10 +45,10 @@ export class DecodeError extends FieldError {
   }
 }
 
-/** The message has more array elements than its reader, or its writer, was told to take. */
+/** The message has more array elements than the `maxElements` of its reader or writer. */
 export class TooManyElements extends DecodeError {}
 
-/** The message cannot be written in that version: a mistake of the caller. */
+/** The message cannot be encoded in this version. This indicates a bug in the caller. */
 export class EncodeError extends FieldError {
   readonly code = 'ERR_PROTOCOL_ENCODE';
 
@@ -55,7 +57,9 @@ export class EncodeError extends FieldError {
   }
 }
 
-/** Puts `field` (or `field[index]`) in front of the error's path; other errors pass as they are. */
+/**
+ * Prepends `field` or `field[index]` to the path of a decode or encode error. Returns other errors unchanged.
+ */
 export function within(error: unknown, field: string, index = -1): unknown {
   if (error instanceof FieldError) {
     const element = index < 0 ? field : `${field}[${index}]`;
@@ -65,7 +69,7 @@ export function within(error: unknown, field: string, index = -1): unknown {
   return error;
 }
 
-/** Names the message and version in an error that leaves its codec. */
+/** Adds the message name and version to an error as it leaves the codec. */
 export function inMessage(error: unknown, name: string, version: number): unknown {
   if (error instanceof FieldError && error.where === '') {
     error.where = `${name} v${version}`;

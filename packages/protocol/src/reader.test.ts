@@ -9,7 +9,7 @@ function reader(...bytes: number[]): Reader {
   return new Reader(Uint8Array.from(bytes));
 }
 
-/** What the reader says; fails the test when it has nothing against it. */
+/** Returns the DecodeError that `read` throws. Fails the test if it does not throw. */
 function refusal(read: () => unknown): DecodeError {
   try {
     read();

@@ -1,48 +1,49 @@
 /**
- * A position in bytes, and every primitive of Kafka's protocol read from there.
+ * Reads the primitive types of the Kafka protocol from a byte array. Each method takes a field name, which it
+ * uses only for errors.
  *
- * What must stay true, whatever the bytes are:
- * - No read goes beyond `end`; what does not fit throws a DecodeError that names the field.
- * - Nothing is allocated for a length before the bytes left were found to hold it, at the smallest size that an element
- *   can have; and one reader gives out at most `maxElements` array elements, so that a frame of one-byte elements cannot
- *   become gigabytes of objects.
- * - bytes, records and uuids are views of the input: valid as long as it is, and never to be written to.
- *
- * Every read takes its field's name first-hand and uses it only to fail.
+ * Invariants, for any input:
+ * - No read goes past `end`. A truncated field throws a DecodeError that names it.
+ * - Memory is allocated for an array only after checking that the remaining bytes can hold that many
+ *   elements.
+ * - One reader returns at most `maxElements` array elements, so that a frame of one-byte elements cannot
+ *   expand into gigabytes of objects.
+ * - Bytes, records and UUIDs are views of the input. They share its lifetime and must not be modified.
  */
 
 import { DecodeError, TooManyElements } from './protocol-error.ts';
 import { decodeUtf8, utf8Length } from './text.ts';
 import { UUID_LENGTH } from './uuid.ts';
 
-/** A tagged field that this schema does not know: kept, and written again. */
+/** A tagged field that is not in the schema. It is preserved and written back on encoding. */
 export interface UnknownTaggedField {
   readonly tag: number;
   readonly bytes: Uint8Array;
 }
 
 /**
- * Array elements that one reader gives out at most, nested ones included: the largest of them take some 150 bytes of memory
- * each, whatever few bytes they have on the wire. A client that reads the metadata of very large clusters wants more.
+ * The default limit on array elements per reader, including nested arrays. One element can use about 150
+ * bytes of memory, regardless of its wire size. A client that reads the metadata of a very large cluster
+ * needs a higher limit.
  */
 export const DEFAULT_MAX_ELEMENTS = 1_000_000;
 
-/** An unknown tagged field counts as this many elements: honest messages have a handful of them. */
+/** Each tagged field counts as this many elements, because legitimate messages have only a few. */
 const ELEMENTS_PER_TAG = 16;
 
-/** Longest string in the protocol, in bytes of UTF-8. */
+/** The maximum length of a protocol string, in UTF-8 bytes. */
 export const MAX_STRING_LENGTH = 0x7fff;
 
-/** Of a message that is read or written in steps. */
+/** The number of elements that an incremental codec processes between yields. */
 export const ELEMENTS_PER_STEP = 250;
 
 const TWO_TO_32 = 2 ** 32;
 
 export class Reader {
   readonly bytes: Uint8Array;
-  /** Index in `bytes` of what is read next. */
+  /** The index of the next byte to read. */
   position: number;
-  /** Index in `bytes` where the readable part ends. */
+  /** The index after the last readable byte. */
   readonly end: number;
   #elementsLeft: number;
   #inStep = 0;
@@ -62,7 +63,7 @@ export class Reader {
     this.#elementsLeft = maxElements;
   }
 
-  /** For code that reads in steps, after each element: whether it is time for the next step. */
+  /** Counts one element and returns whether an incremental codec should yield now. */
   longStep(): boolean {
     this.#inStep = (this.#inStep + 1) % ELEMENTS_PER_STEP;
     return this.#inStep === 0;
@@ -72,7 +73,7 @@ export class Reader {
     return this.end - this.position;
   }
 
-  /** Fails when bytes are left after the message. */
+  /** Throws a DecodeError if unread bytes remain. */
   expectEnd(): void {
     if (this.position !== this.end) {
       throw new DecodeError(
@@ -120,7 +121,7 @@ export class Reader {
     return this.int32(field) >>> 0;
   }
 
-  /** A safe integer; a value beyond them becomes the nearest one, so that whatever a peer may send has an answer. */
+  /** Reads an int64 and clamps it to the safe integer range, so that any value from a peer can be handled. */
   int64(field: string): number {
     const at = this.position;
     if (at + 8 > this.end) throw this.#truncated(field, 8);
@@ -133,7 +134,7 @@ export class Reader {
     return value < 0 ? Number.MIN_SAFE_INTEGER : Number.MAX_SAFE_INTEGER;
   }
 
-  /** All 64 bits, for values that are no quantities: hashes. */
+  /** Reads an int64 without loss of precision. Used for hashes. */
   bits64(field: string): bigint {
     const high = this.int32(field);
     return (BigInt(high) << 32n) | BigInt(this.uint32(field));
@@ -150,7 +151,7 @@ export class Reader {
     return this.#view(UUID_LENGTH, field);
   }
 
-  /** An unsigned number of up to 32 bits in groups of seven, lowest first. */
+  /** Reads an unsigned varint of up to 32 bits. */
   uvarint(field: string): number {
     const at = this.position;
     if (at < this.end) {
@@ -209,14 +210,14 @@ export class Reader {
     return length < 0 ? null : this.#view(length, field);
   }
 
-  /** Length of an array whose elements take at least `elementSize` bytes each. */
+  /** Reads the length of an array whose elements are at least `elementSize` bytes each. */
   arrayLength(field: string, elementSize: number): number {
     const length = this.int32(field);
     if (length < 0) throw this.#isNull(field, 4);
     return this.#elements(length, elementSize, field);
   }
 
-  /** As `arrayLength`; -1 for null. */
+  /** Like `arrayLength`, but returns -1 for null. */
   nullableArrayLength(field: string, elementSize: number): number {
     const length = this.int32(field);
     if (length < 0) return length === -1 ? -1 : this.#negative(field, length, 4);
@@ -234,7 +235,10 @@ export class Reader {
     return length < 0 ? -1 : this.#elements(length, elementSize, field);
   }
 
-  /** The elements alone, here and below: `length` has been read, and checked. */
+  /**
+   * This and the following methods read only the elements. The caller has already read and validated
+   * `length`.
+   */
   int8Array(length: number, field: string): number[] {
     const array: number[] = [];
     for (let i = 0; i < length; i++) array.push(this.int8(field));
@@ -295,17 +299,17 @@ export class Reader {
     return length < 0 ? null : this.stringArray(length, field, compact);
   }
 
-  /** Whether a nullable struct follows: 1, or -1 for null. */
+  /** Reads the marker of a nullable struct: 1 if it is present, -1 for null. */
   present(field: string): boolean {
     return this.int8(field) >= 0;
   }
 
-  /** As `present`, in a tagged field: Kafka marks null with a zero there. */
+  /** Like `present`, but for a tagged field, where Kafka encodes null as 0. */
   presentInTag(field: string): boolean {
     return this.uvarint(field) > 0;
   }
 
-  /** Number of tagged fields that follow. */
+  /** Reads the number of tagged fields. */
   tagCount(): number {
     const count = this.uvarint('tagged fields');
     if (count > 0) {
@@ -315,7 +319,7 @@ export class Reader {
     return count;
   }
 
-  /** Reads the size of a tagged field: the position where it must end. */
+  /** Reads the size of a tagged field and returns its end position. */
   tagEnd(field: string): number {
     const size = this.uvarint(field);
     const end = this.position + size;
@@ -323,14 +327,14 @@ export class Reader {
     return end;
   }
 
-  /** Checks that a tagged field ended where its size said. */
+  /** Throws unless the tagged field ended at the position that its size declared. */
   expectTagEnd(end: number, field: string): void {
     if (this.position !== end) {
       throw new DecodeError(field, `tagged field ends at byte ${this.position}, its size says ${end}`, end);
     }
   }
 
-  /** The tag section of a struct that has no tagged fields of its own: undefined when it is empty, as nearly always. */
+  /** Reads the tagged fields of a struct whose schema defines none. Returns undefined if there are none. */
   unknownTags(): UnknownTaggedField[] | undefined {
     let fields: UnknownTaggedField[] | undefined;
     for (let count = this.tagCount(); count > 0; count--) {
@@ -347,7 +351,7 @@ export class Reader {
     return fields;
   }
 
-  /** A tag that the schema knows, but not in this version. */
+  /** Creates the error for a known tag in a version that does not have it. */
   misplacedTag(field: string, version: number): DecodeError {
     return new DecodeError(
       field,
@@ -380,7 +384,8 @@ export class Reader {
     if (at + length > this.end) throw this.#truncated(field, length);
     this.position = at + length;
     const text = decodeUtf8(this.bytes, at, at + length);
-    // What was read can be written again, into a record or an answer to others: a byte that is no UTF-8 has become three.
+    // Every decoded string must be encodable again, for example into a record or a response. Each invalid
+    // UTF-8 byte expands to a three-byte replacement character.
     if (length * 3 > MAX_STRING_LENGTH && utf8Length(text) > MAX_STRING_LENGTH)
       throw new DecodeError(
         field,

@@ -1,7 +1,4 @@
-/**
- * A request as it goes over the wire: length, header in the version that goes with it, message. For whoever is a client: brokers among
- * themselves, and tests.
- */
+/** The size of the length prefix of a frame. */
 
 import type { Codec } from './codec.ts';
 import { newRequestHeader, requestHeader } from './generated/request-header.ts';
@@ -10,7 +7,12 @@ import { Writer } from './writer.ts';
 
 const LENGTH_SIZE = 4;
 
-/** The bytes, in one piece that nothing else refers to. @throws EncodeError when `version` cannot carry the message */
+/**
+ * Encodes a request with its length prefix and header into one new buffer. Used for broker-to-broker requests
+ * and in tests.
+ *
+ * @throws EncodeError if `version` cannot represent the message
+ */
 export function requestFrame<Request>(
   codec: Codec<Request>,
   message: Request,

@@ -1,6 +1,6 @@
 /**
- * UTF-8 to strings and back, fast for what the protocol carries: short, nearly always ASCII names. Node's Buffer does it
- * natively when it is there; in a browser the platform's own coder does. Bytes that are no UTF-8 become U+FFFD.
+ * UTF-8 encoding and decoding, optimized for short ASCII names. Uses Buffer in Node, and TextEncoder and
+ * TextDecoder in a browser. Invalid UTF-8 decodes to U+FFFD.
  */
 
 interface NodeBytes extends Uint8Array {
@@ -14,12 +14,12 @@ interface NodeBufferClass {
   prototype: { utf8Write?: unknown };
 }
 
-/** Node's Buffer, or undefined elsewhere. */
+/** The Buffer class, or undefined outside Node. */
 const nodeBuffer = (globalThis as unknown as { Buffer?: NodeBufferClass }).Buffer;
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const encoder = new TextEncoder();
 
-/** Up to this many bytes, building the string here beats a call into the platform. */
+/** Up to this many bytes, decoding in JavaScript is faster than a native call. */
 const SHORT = 12;
 
 export function decodeUtf8(bytes: Uint8Array, start: number, end: number): string {
@@ -36,7 +36,7 @@ export function decodeUtf8(bytes: Uint8Array, start: number, end: number): strin
   return decoder.decode(bytes.subarray(start, end));
 }
 
-/** Four characters a step make fewer strings in between; undefined when the bytes are not ASCII. */
+/** Decodes four characters per step to reduce intermediate strings. Returns undefined for non-ASCII input. */
 function decodeShort(bytes: Uint8Array, start: number, end: number): string | undefined {
   let text = '';
   let i = start;
@@ -56,13 +56,13 @@ function decodeShort(bytes: Uint8Array, start: number, end: number): string | un
   return text;
 }
 
-/** Bytes of the text in UTF-8. */
+/** Returns the length of the text in UTF-8 bytes. */
 export function utf8Length(text: string): number {
   if (nodeBuffer !== undefined) return nodeBuffer.byteLength(text);
   return encoder.encode(text).length;
 }
 
-/** Writes the text, which must fit; returns the number of bytes written. */
+/** Writes the text at `at` and returns the number of bytes written. The text must fit. */
 export function encodeUtf8(text: string, bytes: Uint8Array, at: number): number {
   const length = text.length;
   for (let i = 0; i < length; i++) {
@@ -73,7 +73,10 @@ export function encodeUtf8(text: string, bytes: Uint8Array, at: number): number 
   return length;
 }
 
-/** Memory for output: not zeroed where the platform can skip that, so only what was written may leave it. */
+/**
+ * Allocates an output buffer that may be uninitialized. The caller must expose only the bytes that it has
+ * written.
+ */
 export function allocate(size: number): Uint8Array {
   return nodeBuffer === undefined ? new Uint8Array(size) : nodeBuffer.allocUnsafe(size);
 }

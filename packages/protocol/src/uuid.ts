@@ -1,11 +1,14 @@
 /**
- * Kafka's uuids: 16 bytes on the wire, and in text base64url without padding (22 characters), as Kafka's tools print them.
- * They are byte arrays here because the broker mostly passes them on; `uuidToString` is the form for maps and logs.
+ * Kafka UUIDs are 16 bytes on the wire, and 22 characters of unpadded base64url as text. We keep them as byte
+ * arrays because the broker mostly passes them through. Use `uuidToString` for map keys and logs.
  */
 
 export const UUID_LENGTH = 16;
 
-/** "No id": the default of every uuid field. Shared, so never write into it. */
+/**
+ * The zero UUID, which means "no ID" and is the default of every UUID field. It is shared, so never modify
+ * it.
+ */
 export const ZERO_UUID: Uint8Array = new Uint8Array(UUID_LENGTH);
 
 const DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
@@ -33,7 +36,10 @@ export function uuidToString(uuid: Uint8Array): string {
   return latest.text;
 }
 
-/** Request after request names the same topic, and a text that was looked up before is found quicker. */
+/**
+ * Caches the last conversion. Consecutive requests usually name the same topic, and reusing the string speeds
+ * up map lookups.
+ */
 const latest = { uuid: new Uint8Array(UUID_LENGTH), text: 'A'.repeat(TEXT_LENGTH) };
 
 function textOf(uuid: Uint8Array): string {
@@ -46,7 +52,11 @@ function textOf(uuid: Uint8Array): string {
   return text + DIGITS[last >> 2]! + DIGITS[(last & 3) << 4]!;
 }
 
-/** Throws a RangeError when the text is not a uuid in Kafka's form. */
+/**
+ * Parses a base64url UUID.
+ *
+ * @throws RangeError if the text is not a valid Kafka UUID
+ */
 export function uuidFromString(text: string): Uint8Array {
   const uuid = new Uint8Array(UUID_LENGTH);
   let bits = 0;

@@ -1,11 +1,12 @@
 /**
- * Bytes being written: every primitive of Kafka's protocol, into memory that grows.
+ * Writes the primitive types of the Kafka protocol into a growing buffer.
  *
- *   chunks:   [ ........ ][ records ][ .... ][ records ]     done; record batches by reference
+ *   chunks:   [ ........ ][ records ][ .... ][ records ]     finished. Record batches are held by reference
  *   current:  [ start ....... position ........ ]            being filled
  *
- * Bytes of SPLICE_FROM and more are not copied: the output is a list of chunks, good for one writev. They must not change
- * until the output has been used. Values that do not fit their type are refused with an EncodeError that names the field.
+ * Byte fields of at least ZERO_COPY_MIN_BYTES are not copied, so they must not change until the output has
+ * been sent. The output is a list of chunks, suitable for one writev. A value that does not fit its type
+ * throws an EncodeError that names the field.
  */
 
 import { EncodeError, TooManyElements } from './protocol-error.ts';
@@ -13,54 +14,57 @@ import { ELEMENTS_PER_STEP, MAX_STRING_LENGTH, type UnknownTaggedField } from '.
 import { allocate, encodeUtf8, utf8Length } from './text.ts';
 import { UUID_LENGTH } from './uuid.ts';
 
-/** Bytes fields of this size and more become chunks of their own; below, copying is cheaper than another chunk. */
+/** Byte fields of at least this size become separate chunks. Smaller fields are cheaper to copy. */
 export const SPLICE_FROM = 1024;
 
-/** Strings of up to this many characters are tried as ASCII: their length in bytes is then known beforehand. */
+/** Strings below this length are first written as ASCII, which makes their byte length known in advance. */
 const SHORT = 64;
 
-/** Of an error's message, in characters: three bytes each are within a string. */
+/**
+ * The maximum length of an error message, in characters. At three bytes per character, it still fits into a
+ * protocol string.
+ */
 const MESSAGE_LENGTH = 10_000;
 
 const TWO_TO_32 = 2 ** 32;
 
 export class Writer {
   #bytes: Uint8Array;
-  /** Begin of the part of `#bytes` that is not in a chunk yet. */
+  /** The start of the part of `#bytes` that is not yet in a chunk. */
   #start = 0;
   #position = 0;
   readonly #chunks: Uint8Array[] = [];
-  /** Bytes in the chunks. */
+  /** The total size of `#chunks`. */
   #chunked = 0;
-  /** Tagged fields that are open: their content has to stay in one piece. */
+  /** The number of open tagged fields. Their content must stay contiguous. */
   #openTags = 0;
   #elementsLeft: number;
   #inStep = 0;
 
-  /** @param maxElements of all arrays together; beyond it is a TooManyElements */
+  /** @param maxElements the limit on array elements in total. Exceeding it throws TooManyElements. */
   constructor(initialSize = 512, maxElements = Infinity) {
     this.#bytes = allocate(initialSize);
     this.#elementsLeft = maxElements;
   }
 
-  /** As the reader's. */
+  /** Counts one element and returns whether an incremental codec should yield now. */
   longStep(): boolean {
     this.#inStep = (this.#inStep + 1) % ELEMENTS_PER_STEP;
     return this.#inStep === 0;
   }
 
-  /** Bytes written so far. */
+  /** The number of bytes written so far. */
   get length(): number {
     return this.#chunked + this.#position - this.#start;
   }
 
-  /** The output as chunks, in order. The writer must not be used afterwards. */
+  /** Returns the output as a list of chunks. The writer must not be used afterwards. */
   finish(): Uint8Array[] {
     this.#closeChunk();
     return this.#chunks;
   }
 
-  /** The output in one piece. The writer must not be used afterwards. */
+  /** Returns the output as one buffer. The writer must not be used afterwards. */
   toBytes(): Uint8Array {
     this.#closeChunk();
     if (this.#chunks.length === 1) return this.#chunks[0]!;
@@ -73,7 +77,7 @@ export class Writer {
     return bytes;
   }
 
-  /** Overwrites four bytes at `offset` of the output: for sizes that are known only afterwards. */
+  /** Overwrites four bytes at `offset` in the output. Use it for sizes that are known only later. */
   patchInt32(offset: number, value: number): void {
     let bytes = this.#bytes;
     let at = offset - this.#chunked + this.#start;
@@ -124,7 +128,10 @@ export class Writer {
     this.#put32(value);
   }
 
-  /** A safe integer. The two ends of the safe integers stand for the ends of an int64, as when they are read. */
+  /**
+   * Writes a safe integer. The minimum and maximum safe integers are written as the int64 limits, which
+   * mirrors the clamping in Reader.
+   */
   int64(value: number, field: string): void {
     if (!Number.isSafeInteger(value)) throw outOfRange(value, 'safe integer', field);
     this.#reserve(8);
@@ -160,7 +167,7 @@ export class Writer {
     this.#position = at + UUID_LENGTH;
   }
 
-  /** An unsigned number of up to 32 bits in groups of seven, lowest first. */
+  /** Writes an unsigned varint of up to 32 bits. */
   uvarint(value: number): void {
     this.#reserve(5);
     const bytes = this.#bytes;
@@ -212,7 +219,7 @@ export class Writer {
     else this.compactString(value, field);
   }
 
-  /** Several pieces are written as if they were one, here and below. */
+  /** This and the following methods write an array of buffers as their concatenation. */
   byteString(value: Uint8Array | readonly Uint8Array[] | null, field: string): void {
     if (value === null) throw isNull(field);
     this.int32(lengthOf(value), field);
@@ -257,7 +264,7 @@ export class Writer {
     this.uvarint(array === null ? 0 : array.length + 1);
   }
 
-  /** The elements alone, here and below: the length has been written. */
+  /** This and the following methods write only the elements. The caller has already written the length. */
   int8Array(array: readonly number[], field: string): void {
     for (let i = 0; i < array.length; i++) this.int8(array[i]!, field);
   }
@@ -285,7 +292,7 @@ export class Writer {
     }
   }
 
-  /** Begins a tagged field; what is written until `endTag` is its content. */
+  /** Starts a tagged field. Everything written until `endTag` is its content. */
   beginTag(tag: number): number {
     this.uvarint(tag);
     this.#openTags++;
@@ -294,7 +301,7 @@ export class Writer {
     return this.length;
   }
 
-  /** Ends the tagged field begun at `begin`, and writes its size in front of it. */
+  /** Ends the tagged field that started at `begin`, and inserts its size before the content. */
   endTag(begin: number): void {
     const size = this.length - begin;
     this.#openTags--;
@@ -314,7 +321,7 @@ export class Writer {
     this.#position = end + sizeLength - 1;
   }
 
-  /** The tag section of a struct without tagged fields of its own. */
+  /** Writes the tagged fields of a struct whose schema defines none. */
   unknownTags(fields: readonly UnknownTaggedField[] | undefined): void {
     if (fields === undefined) {
       this.#reserve(1);
@@ -325,7 +332,7 @@ export class Writer {
     this.unknownTagsBetween(fields, -1, Infinity);
   }
 
-  /** Those of the unknown tagged fields whose tags are between two known ones, in ascending order. */
+  /** Writes the unknown tagged fields whose tags are between two known tags, in ascending order. */
   unknownTagsBetween(fields: readonly UnknownTaggedField[], after: number, before: number): void {
     const between = fields.filter(({ tag }) => tag > after && tag < before);
     for (const { tag, bytes } of between.sort((a, b) => a.tag - b.tag)) {
@@ -360,8 +367,8 @@ export class Writer {
   }
 
   /**
-   * Writes a short ASCII text behind `prefix` free bytes and returns where they are; -1, with nothing written, when the
-   * text is long or not ASCII.
+   * Writes a short ASCII string after `prefix` reserved bytes, and returns the position of those bytes.
+   * Returns -1 without advancing if the string is long or not ASCII.
    */
   #shortText(value: string | null, field: string, prefix: number): number {
     if (value === null) throw isNull(field);
@@ -420,7 +427,7 @@ export class Writer {
     if (this.#position + size > this.#bytes.length) this.#grow(size);
   }
 
-  /** Chunks keep the old memory; only the part being filled moves. */
+  /** Only the unfinished part is copied. Finished chunks keep referring to the old buffer. */
   #grow(size: number): void {
     const filled = this.#position - this.#start;
     const bytes = allocate(Math.max(2 * this.#bytes.length, 2 * (filled + size)));
@@ -439,7 +446,10 @@ export class Writer {
   }
 }
 
-/** What an error says may hold a name that a client has sent, as long as a string can be: with a word more the answer could not be written. */
+/**
+ * Truncates an error message. It may quote a maximum-length name from the client, which would otherwise make
+ * the response impossible to encode.
+ */
 function cutMessage(value: string, field: string): string {
   return field === 'errorMessage' && value.length > MESSAGE_LENGTH ? value.slice(0, MESSAGE_LENGTH) : value;
 }

@@ -1,30 +1,33 @@
-// Time as a dependency: everything that waits, expires or stamps asks a Clock, so that a test moves time by hand and a
-// whole cluster runs from one seed.
+// The Clock interface. All timers and timestamps go through a Clock, so that tests can control time and a
+// simulated cluster can be replayed from one seed.
 //
-// Must stay true: no module outside runtime/node reads Date.now(), performance.now() or sets a timer of its own.
+// Invariants: no module outside runtime/node calls Date.now() or performance.now(), or sets a timer directly.
 
 /** A pending timer. */
 export interface Timer {
-  /** Forgets the timer; its callback will not run. Harmless when it has run already. */
+  /** Cancels the timer. Does nothing if the timer has already fired. */
   cancel(): void;
 }
 
 export interface Clock {
-  /** Wall-clock time in milliseconds since 1970, as stamped into records. May jump. */
+  /** Wall-clock time in milliseconds since the Unix epoch, as used for record timestamps. May jump. */
   now(): number;
   /**
    * How many milliseconds of `now()` come from forward jumps that are not trusted yet. Only a clock that
    * detects jumps has this method. See `expiryNow`.
    */
   expiryLagMs?(): number;
-  /** Milliseconds from an arbitrary start, never going back: for time-outs and durations. */
+  /** Monotonic time in milliseconds from an arbitrary origin. Use it for timeouts and durations. */
   monotonic(): number;
   /**
-   * Runs `callback` once, `delayMs` milliseconds from now (0: as soon as the current work is done).
-   * A timer does not keep the process alive.
+   * Runs `callback` once after `delayMs` milliseconds. A delay of 0 runs it after the current task. A timer
+   * does not keep the process alive.
    */
   setTimer(delayMs: number, callback: () => void): Timer;
-  /** Runs `callback` after the I/O that is ready now has been handled: the moment a group of appends is complete. */
+  /**
+   * Runs `callback` after all I/O that is currently ready has been handled. Group commit uses this to close a
+   * group of appends.
+   */
   defer(callback: () => void): void;
 }
 

@@ -1,5 +1,5 @@
-// What every Disk must do, run over the real one and the simulated one alike: code that was tested on the simulated disk
-// may then trust the real one.
+// Conformance tests for Disk. They run against both implementations, so that results on the simulated disk
+// also hold for the real one.
 
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';

@@ -1,34 +1,51 @@
-// The disk as a dependency. What a caller may rely on after a power cut is said here once; the simulated disk enforces it
-// and the Node disk provides it.
+// The Disk interface and its durability guarantees. The Node disk provides these guarantees, and the
+// simulated disk provides nothing more.
 //
-//   bytes written          survive only once a `sync` that began after the write has resolved; those of a `writeDurably` once
-//                          it has. `writeDurably` promises nothing for bytes that other calls wrote
-//   a file or folder created, renamed, removed
-//                          survives only once `syncDirectory` of its parent folder has resolved
-//   a failed sync          means the bytes since the last good sync may be gone, and trying again proves nothing:
-//                          the caller must stop trusting the file (stop the broker and recover by scanning)
+// Invariants:
+// - Written bytes survive a power loss only after a `sync` that started after the write has resolved.
+// - Bytes written by `writeDurably` survive once that call has resolved. It does not cover other writes.
+// - Creating, renaming or removing a file or directory survives only after `syncDirectory` of the parent
+//   directory has resolved.
+// - After a failed sync, all bytes written since the last successful sync may be lost, even if a retry
+//   succeeds. The caller must stop the broker and recover by scanning the file.
 //
-// Paths are absolute or relative to the process, with `/`. All sizes and positions are in bytes.
+// Paths use `/` and are absolute or relative to the working directory. All sizes and positions are in bytes.
 
 export interface DiskFile {
   readonly path: string;
-  /** Reads up to `target.length` bytes at `position` into `target`; resolves to how many were there (0 at the end). */
+  /**
+   * Reads up to `target.length` bytes at `position` into `target`. Resolves to the number of bytes read,
+   * which is 0 at the end of the file.
+   */
   read(target: Uint8Array, position: number): Promise<number>;
-  /** Writes all of `buffers`, one behind the other, from `position` on. The buffers must not change until it resolves. */
+  /**
+   * Writes `buffers` consecutively, starting at `position`. The buffers must not change until the call
+   * resolves.
+   */
   write(buffers: readonly Uint8Array[], position: number): Promise<void>;
-  /** `write`, then makes those bytes (and the size needed to read them) durable, in as few system calls as there are. Bytes that other calls wrote are not covered. */
+  /**
+   * Like `write`, but also makes these bytes and the file size durable, in as few system calls as possible.
+   * Does not sync bytes written by other calls.
+   */
   writeDurably(buffers: readonly Uint8Array[], position: number): Promise<void>;
-  /** Makes all bytes written before durable (fdatasync). */
+  /** Makes all earlier writes durable (fdatasync). */
   sync(): Promise<void>;
   truncate(size: number): Promise<void>;
-  /** Reserves room up to `size` so that later writes below it neither grow the file nor fail for lack of space. The new bytes read as zeros. */
+  /**
+   * Preallocates the file up to `size`, so that writes below that size neither grow the file nor run out of
+   * space. The new bytes read as zeros.
+   */
   allocate(size: number): Promise<void>;
   size(): Promise<number>;
   close(): Promise<void>;
 }
 
 export interface OpenOptions {
-  /** `read`: must exist. `write`: read and write, must exist. `create`: read and write, made if missing. */
+  /**
+   * - `read`: read-only. The file must exist.
+   * - `write`: read-write. The file must exist.
+   * - `create`: read-write. The file is created if it is missing.
+   */
   readonly mode: 'read' | 'write' | 'create';
   /** The file contains credentials. It gets mode 0600, also if it already exists. */
   readonly ownerOnly?: boolean;
@@ -39,49 +56,61 @@ export interface DiskEntry {
   readonly kind: 'file' | 'directory' | 'other';
 }
 
-/** Held by one process at a time; released by `release`, and by the end of the process however it comes. */
+/** A file lock. It is released by `release`, or when the process exits for any reason. */
 export interface DiskLock {
   release(): Promise<void>;
 }
 
 export interface Disk {
   open(path: string, options: OpenOptions): Promise<DiskFile>;
-  /** Creates the folder and its missing parents; fine if it is there. Each is durable once its own parent has been synced. */
+  /**
+   * Creates the directory and any missing parents. Succeeds if it already exists. Each new directory is
+   * durable only after its parent has been synced.
+   */
   makeDirectory(path: string): Promise<void>;
-  /** The entries of a folder in no particular order. */
+  /** Lists the entries of a directory in no particular order. */
   list(path: string): Promise<DiskEntry[]>;
   exists(path: string): Promise<boolean>;
-  /** The size of a file in bytes, without opening it. Throws NOT_FOUND where there is none. */
+  /** Returns the size of a file in bytes without opening it. Throws NOT_FOUND if the file does not exist. */
   fileSize(path: string): Promise<number>;
-  /** Renames a file or a folder, replacing a file that is there. Atomic. */
+  /** Atomically renames a file or directory. Replaces an existing file at `to`. */
   rename(from: string, to: string): Promise<void>;
-  /** Gives the file at `from` the name `to` as well (a hard link): both name the same bytes from then on. `to` must not exist. */
+  /** Creates a hard link `to` for the file at `from`. `to` must not exist. */
   link(from: string, to: string): Promise<void>;
-  /** Removes a file; fine if it is gone. */
+  /** Removes a file. Succeeds if the file does not exist. */
   remove(path: string): Promise<void>;
-  /** Removes a folder with all that is in it; fine if it is gone. */
+  /** Removes a directory recursively. Succeeds if the directory does not exist. */
   removeTree(path: string): Promise<void>;
-  /** Makes the creations, renames and removals within this folder durable. */
+  /** Makes all creations, renames and removals in this directory durable. */
   syncDirectory(path: string): Promise<void>;
-  /** Bytes still free for this process on the file system that holds `path`, and its whole size. */
+  /** Returns the available and total bytes of the file system that contains `path`. */
   space(path: string): Promise<{ readonly free: number; readonly total: number }>;
-  /** Takes the lock file at `path` (beside which there may be a `path`.owner). Throws a DiskError of code `LOCKED`, naming the owner where known, when another process holds it. The process stands still for up to `patience` ms. */
+  /**
+   * Acquires an exclusive lock on the file at `path`. The owner may be recorded in `<path>.owner`. Blocks the
+   * event loop for up to `timeoutMs` while another process holds the lock.
+   *
+   * @throws DiskError with code `LOCKED` if the lock is still held. The message names the owner if it is
+   *   known.
+   */
   lock(path: string, options?: { readonly patience?: number }): Promise<DiskLock>;
-  /** Keeps everyone from taking the lock file at `path`, which must exist, and writes nothing: for one who reads a folder that is another's. Throws as `lock` does. */
+  /**
+   * Acquires a shared lock on the existing file at `path`, which prevents exclusive locks. Writes nothing, so
+   * it is safe for reading the directory of another program. Throws the same errors as `lock`.
+   */
   lockShared(path: string): Promise<DiskLock>;
 }
 
 /**
- * - `NOT_FOUND`  no such file or folder
- * - `NO_SPACE`   the file system (or a quota) is full
- * - `LOCKED`     another process owns the lock
- * - `IO`         the device failed (EIO and its like); after a failed sync, nothing unsynced may be trusted
- * - `DENIED`     permissions
- * - `OTHER`      anything else; see `cause`
+ * - `NOT_FOUND`: no such file or directory.
+ * - `NO_SPACE`: the file system is full or a quota is exceeded.
+ * - `LOCKED`: another process holds the lock.
+ * - `IO`: the device failed (EIO or similar). After a failed sync, unsynced data cannot be trusted.
+ * - `DENIED`: permission denied.
+ * - `OTHER`: any other error. See `cause`.
  */
 export type DiskErrorCode = 'NOT_FOUND' | 'NO_SPACE' | 'LOCKED' | 'IO' | 'DENIED' | 'OTHER';
 
-/** Every failure of a Disk or DiskFile call. The message says what was tried on which path. */
+/** The error for every failed Disk or DiskFile call. The message names the operation and the path. */
 export class DiskError extends Error {
   override readonly name = 'DiskError';
   readonly code: DiskErrorCode;

@@ -1,4 +1,5 @@
-// The outside world as small interfaces. `@moldau/runtime/node/...` is the real one, `@moldau/runtime/simulated/...` the one for tests.
+// Interfaces to the environment: clock, randomness, disk, network and object storage. The real
+// implementations are in `@moldau/runtime/node/` and the simulated ones in `@moldau/runtime/simulated/`.
 export { expiryNow, type Clock, type Timer } from './clock.ts';
 export type { Random } from './random.ts';
 export { DiskError } from './disk.ts';

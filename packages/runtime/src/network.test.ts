@@ -1,4 +1,5 @@
-// What every Network must do, run over the real one (loopback) and the simulated one alike.
+// Conformance tests for Network. They run against the real implementation (over loopback) and the simulated
+// one.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -10,7 +11,7 @@ import { SimulatedNetwork } from './simulated/simulated-network.ts';
 import { SimulatedScheduler } from './simulated/simulated-scheduler.ts';
 import { testAuthority } from './testing/test-certificates.ts';
 
-/** Lets `work` come to its end in the world that the network lives in. */
+/** Runs `work` to completion. For the simulated network, this drives the scheduler. */
 type Run = <T>(work: Promise<T>) => Promise<T>;
 
 describe('the Node network', () => {
@@ -40,7 +41,7 @@ describe('the simulated network', () => {
 
 const ANY_PORT: Address = { host: '127.0.0.1', port: 0 };
 
-/** A handler that keeps what comes, and lets a test wait for it. */
+/** A handler that records its callbacks and lets a test wait for a condition. */
 class Recorder implements ConnectionHandler {
   readonly chunks: Uint8Array[] = [];
   drains = 0;
@@ -52,7 +53,7 @@ class Recorder implements ConnectionHandler {
   readonly #waiting: { until: () => boolean; resolve: () => void }[] = [];
 
   data(bytes: Uint8Array): void {
-    // A copy: `slice` of a Buffer is none.
+    // Copy explicitly, because Buffer#slice returns a view.
     this.chunks.push(new Uint8Array(bytes));
     this.length += bytes.length;
     this.onData(bytes);
@@ -90,7 +91,7 @@ class Recorder implements ConnectionHandler {
   }
 }
 
-/** @param shakesHands before a connection is open */
+/** @param hasHandshake whether a handshake must complete before a connection is open */
 function conformance(world: () => { network: Network; run: Run }, shakesHands = false): void {
   /** Runs `work` with both ends of a connection. */
   const withPair = async (
@@ -149,7 +150,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
       let filled = 0;
       atServer.room = () => (filled > 0 && filled < room.length ? room.subarray(filled) : undefined);
       atServer.onData = (bytes) => {
-        // The first bytes come before there is room.
+        // The first bytes arrive before the handler supplies a buffer.
         if (filled === 0) room.set(bytes);
         else if (filled < room.length && bytes.buffer === room.buffer) assert.equal(bytes.byteOffset, filled);
         else if (filled < room.length) room.set(bytes.subarray(0, room.length - filled), filled);
@@ -189,7 +190,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
       const chunk = Buffer.alloc(1 << 20, 7);
       const total = 32 * chunk.length;
       let room = true;
-      // Far more than any socket buffers of the system hold.
+      // Write far more than the kernel socket buffers can hold.
       for (let written = 0; written < total; written += chunk.length) {
         room = client.write([chunk]);
       }
@@ -208,7 +209,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
       client.write([Buffer.alloc(300_000, 1)]);
       await atServer.until((end) => end.length > 0);
       const before = atServer.chunks.length;
-      // Something that takes its time in the world of the network: a way there and back.
+      // A round trip gives the network time to deliver more data.
       server.write([Buffer.from('x')]);
       await atClient.until((end) => end.length === 1);
       assert.equal(atServer.chunks.length, before);
@@ -219,7 +220,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
 
   it('hands out all that was sent before the end, in order, to who pauses again and again', () =>
     withPair(async ({ client, server, atClient, atServer }) => {
-      // The last words of a handshake have come, too: they would meet a closed socket.
+      // Wait for the final handshake messages. Otherwise they would arrive at a closed socket.
       server.write([Buffer.from('x')]);
       await atClient.until((end) => end.length === 1);
       const sent = Buffer.from(Array.from({ length: 500_000 }, (_, at) => at % 251));
@@ -326,7 +327,7 @@ function conformance(world: () => { network: Network; run: Run }, shakesHands = 
     const { network, run } = world();
     await run(
       (async () => {
-        // An echo, whose bytes are copied before they are written: they are the network's.
+        // An echo server. It copies the bytes because the network layer reuses its buffer.
         const listener = await network.listen(ANY_PORT, (connection) => ({
           data: (bytes) => connection.write([bytes.slice()]),
           drain: () => {},

@@ -1,43 +1,54 @@
-// The network as a dependency: byte streams between addresses, in the shape a server needs. Push, not pull: data comes as
-// it arrives and is stopped by `pause`, which is how back-pressure reaches the sender.
+// The Network interface: byte streams between addresses. Data is pushed to a handler as it arrives. The
+// receiver applies backpressure with `pause`.
 import type { SecureContext } from 'node:tls';
 
 export interface ConnectionHandler {
   /**
-   * Bytes that arrived. They belong to the network layer and are reused once this returns: copy what must stay.
+   * Called with received bytes. The network layer reuses the buffer after this call returns, so copy any
+   * bytes that you need later.
    */
   data(bytes: Uint8Array): void;
   /**
-   * Memory of its own that the next bytes go into, so that large data need not be copied: `data` is then called with the filled part of it. Asked for after
-   * each `data`; undefined: they come in memory of the network layer.
+   * Optionally supplies the buffer for the next read, which avoids copying large payloads. `data` then
+   * receives the filled part of it. Called after each `data` call. Return undefined to use the buffer of the
+   * network layer.
    */
   room?(): Uint8Array | undefined;
-  /** What was written has left for the operating system and more may be written: comes after a `write` returned false. */
+  /**
+   * Called after `write` has returned false, once the queued bytes have been handed to the operating system.
+   */
   drain(): void;
-  /** The connection is over, by whichever side; comes once, last. `error` says why when it was not an orderly end. */
+  /**
+   * Called exactly once, as the last callback, when either side closes the connection. `error` is undefined
+   * after a graceful close.
+   */
   closed(error: Error | undefined): void;
 }
 
 export interface Connection {
-  /** Of a listener with TLS: who the other side is, once the handshake is done. No bytes come before. */
+  /**
+   * On a TLS listener, describes the peer once the handshake has completed. No data is delivered before then.
+   */
   readonly secured?: SecuredPeer | undefined;
-  /** Both ends as `host` and `port`. */
   readonly remote: Address;
   readonly local: Address;
   /**
-   * Sends the buffers in order. They must not change until they have been sent. Returns false when the sender should wait for
-   * `drain` before writing more (nothing is lost if it does not; memory grows).
-   * @param sent called once when the buffers may change again: all of them were handed to the operating system, or never will be
+   * Sends the buffers in order. They must not change until they have been sent.
+   *
+   * @param sent called once when the buffers may be reused, because they were either handed to the operating
+   *   system or discarded
+   * @returns false if the caller should wait for `drain`. Further writes are still queued, but use more
+   *   memory.
    */
   write(buffers: readonly Uint8Array[], sent?: () => void): boolean;
   /** Bytes accepted by `write` and not yet handed to the operating system. */
   readonly unsent: number;
-  /** Stops `data` until `resume`; the peer is held back by the transport. */
+  /** Stops `data` callbacks until `resume` is called. Transport flow control then slows down the peer. */
   pause(): void;
   resume(): void;
-  /** Sends what was written, then ends the connection. */
+  /** Sends the queued bytes, then closes the connection. */
   end(): void;
-  /** Ends the connection at once; unsent bytes are dropped. */
+  /** Closes the connection immediately and discards unsent bytes. */
   destroy(error?: Error): void;
 }
 
@@ -47,30 +58,38 @@ export interface Address {
 }
 
 export interface SecuredPeer {
-  /** The certificate that it has shown and that is trusted, as DER. */
+  /** The verified certificate of the peer in DER format. Undefined if the peer presented none. */
   readonly certificate: Uint8Array | undefined;
-  /** Bytes that only the two ends of this connection can know (RFC 5705): what is signed with them is of no use on another. */
+  /**
+   * Returns keying material (RFC 5705) that only the two ends of this connection know. A signature over it
+   * cannot be replayed on another connection.
+   */
   binding(): Uint8Array;
 }
 
-/** How a listener speaks TLS. */
+/** The TLS options of a listener. */
 export interface ListenerTls {
-  /** What new connections get: certificates, key, versions. Asked for with each. */
+  /** Returns the certificates, key and protocol versions. Called for each new connection. */
   readonly context: () => SecureContext;
-  /** Whether clients are asked for a certificate: one that is not trusted ends the connection, and with `required` none does, too. */
+  /**
+   * Whether clients must present a certificate. An untrusted certificate closes the connection. With
+   * `required`, so does a missing certificate.
+   */
   readonly clientAuth: 'none' | 'requested' | 'required';
 }
 
 export interface Listener {
-  /** Where it listens; the port is the real one when 0 was asked for. */
+  /** The bound address. If port 0 was requested, this contains the assigned port. */
   readonly address: Address;
-  /** Stops accepting. Connections that are open stay open. */
+  /** Stops accepting connections. Existing connections stay open. */
   close(): Promise<void>;
 }
 
-/** The half of a Network that a client needs. */
+/** The client side of a Network. */
 export interface Dialer {
-  /** Connects; rejects with the reason when nobody answers, and soon after `signal` is aborted where that can be done. */
+  /**
+   * Opens a connection. Rejects if the connection fails or, where supported, soon after `signal` is aborted.
+   */
   connect(
     address: Address,
     open: (connection: Connection) => ConnectionHandler,
@@ -80,13 +99,15 @@ export interface Dialer {
 
 export interface Network extends Dialer {
   /**
-   * Connects over TLS and shows the certificate of `context`. That of the other side is not looked at: who it is has to be found out over the connection,
-   * with its `binding`. A network that has no TLS, not for listeners either, is without this.
+   * Returns a dialer that connects over TLS and presents the certificate in `context`. It does not verify the
+   * certificate of the server, so the caller must authenticate the server with `channelBinding`. Absent if
+   * the network does not support TLS.
    */
   secured?(context: () => SecureContext): Dialer;
   /**
-   * Listens on `host` and `port` (0: any free one). For each connection `accept` returns what handles it, or undefined to refuse it; with TLS before the
-   * handshake, so that limits hold for those who never finish it.
+   * Listens on `address`. Port 0 selects a free port. `accept` returns the handler for a new connection, or
+   * undefined to reject it. With TLS, `accept` runs before the handshake, so connection limits also cover
+   * clients that never complete it.
    */
   listen(
     address: Address,

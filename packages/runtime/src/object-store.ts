@@ -1,24 +1,42 @@
-// An object store as a dependency: whole objects under keys, written once.
+// The ObjectStore interface: immutable objects addressed by key.
 //
-//   put resolved   the object is there, whole, for everyone who reads from now on, and survives the loss of any machine
-//   put rejected   it may be there or not, now or later (UNAVAILABLE), or is not (all others)
-//
-// Must stay true: a key is never written twice with other bytes, not even when its object is gone. A write that was given up may
-// still land, whenever it likes; it then does no harm.
+// Invariants:
+// - After `put` resolves, the complete object is visible to all readers and survives the loss of any machine.
+// - After `put` rejects with UNAVAILABLE, the object may exist now or appear later. After any other error,
+//   the write had no effect.
+// - A key is never reused for different bytes, even after its object is deleted. An abandoned write that
+//   completes late is therefore harmless.
 
 import assert from 'node:assert/strict';
 
 export interface ObjectStore {
-  /** What it is called in messages: where it is, and no secret. */
+  /** The location of the store, for messages. Contains no credentials. */
   readonly name: string;
-  /** Writes an object of these bytes, one behind the other; they must not change until it settles. @throws ObjectStoreError (rejects) */
+  /**
+   * Writes the concatenation of `body` as one object. The buffers must not change until the promise settles.
+   *
+   * @throws ObjectStoreError
+   */
   put(key: string, body: readonly Uint8Array[], options?: PutOptions): Promise<void>;
-  /** Reads `length` bytes from `start` on, fewer when the object ends before; everything without a range: for small objects, since
-   * each request has a time limit. The bytes are the caller's. @throws ObjectStoreError (rejects) `NOT_FOUND` */
+  /**
+   * Reads a byte range, which is shorter than requested if the object ends first. Without a range, reads the
+   * entire object. Do that only for small objects, because each request has a timeout. The caller owns the
+   * returned buffer.
+   *
+   * @throws ObjectStoreError with code `NOT_FOUND` if the object does not exist
+   */
   get(key: string, range?: ObjectRange): Promise<Uint8Array>;
-  /** Removes objects; fine if they are gone. @throws ObjectStoreError (rejects): some may be left */
+  /**
+   * Deletes objects. Missing objects are ignored.
+   *
+   * @throws ObjectStoreError, in which case some of the objects may remain
+   */
   remove(keys: readonly string[]): Promise<void>;
-  /** Objects whose keys begin with `prefix` and come behind `after`, in order of their keys, at most 1,000. @throws ObjectStoreError (rejects) */
+  /**
+   * Lists up to 1,000 objects whose keys start with `prefix` and sort after `after`, in key order.
+   *
+   * @throws ObjectStoreError
+   */
   list(prefix: string, after?: string): Promise<readonly StoredObject[]>;
   close(): void;
 }
@@ -26,12 +44,12 @@ export interface ObjectStore {
 export interface ObjectRange {
   readonly start: number;
   readonly length: number;
-  /** As long as the range: the bytes are put there, and nothing is written to it any more once the request has settled. */
+  /** The destination buffer, of `length` bytes. It is never written to after the request has settled. */
   readonly into?: Uint8Array;
 }
 
 export interface PutOptions {
-  /** Only if there is no object of that key: EXISTS otherwise, also when that one is ours, of a write that was given up. */
+  /** Fails with EXISTS if the key exists, even if an earlier abandoned write of this caller created it. */
   readonly onlyNew?: boolean;
 }
 
@@ -41,11 +59,11 @@ export interface StoredObject {
 }
 
 /**
- * - `UNAVAILABLE`  no answer, or one that says to try again: what was asked for may have been done
- * - `NOT_FOUND`    no such object
- * - `EXISTS`       `onlyNew`, and there is one
- * - `REFUSED`      the store does not let us (credentials, no such bucket, a request that it does not know), or does not do what we need:
- *                  trying again does not help
+ * - `UNAVAILABLE`: no response, or a retriable error response. The operation may have taken effect.
+ * - `NOT_FOUND`: the object does not exist.
+ * - `EXISTS`: `ifAbsent` was set and the object already exists.
+ * - `REFUSED`: a permanent error, such as invalid credentials, a missing bucket or an unsupported feature.
+ *   Retrying does not help.
  */
 export type ObjectStoreErrorCode = 'UNAVAILABLE' | 'NOT_FOUND' | 'EXISTS' | 'REFUSED';
 

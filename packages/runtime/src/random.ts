@@ -1,8 +1,10 @@
-// Randomness as a dependency, so that a run can be replayed from its seed.
+// The Random interface. Randomness is injected so that a run can be replayed from its seed.
 
 export interface Random {
-  /** A uniformly distributed integer from 0 to `bound - 1`; `bound` is a positive safe integer up to 2^32. */
+  /**
+   * Returns a uniformly distributed integer from 0 to `bound - 1`. `bound` must be an integer from 1 to 2^32.
+   */
   integer(bound: number): number;
-  /** `count` uniformly distributed bytes. */
+  /** Returns `count` uniformly distributed bytes. */
   bytes(count: number): Uint8Array;
 }

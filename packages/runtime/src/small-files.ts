@@ -1,7 +1,7 @@
-// Small files that are read and written whole.
+// Helpers for small files that are read or written in one call.
 import { DiskError, type Disk } from './disk.ts';
 
-/** The file's content, or undefined when there is none. */
+/** Returns the content of the file, or undefined if it does not exist. */
 export async function readWhole(disk: Disk, path: string): Promise<Uint8Array | undefined> {
   if (!(await disk.exists(path))) return undefined;
   const file = await disk.open(path, { mode: 'read' });
@@ -13,7 +13,9 @@ export async function readWhole(disk: Disk, path: string): Promise<Uint8Array | 
   }
 }
 
-/** Puts `content` in the place of the file's content, all of it or nothing, also through a power cut; the caller syncs the folder. */
+/**
+ * Replaces the content of the file atomically, even across a power loss. The caller must sync the directory.
+ */
 export async function replaceWhole(disk: Disk, path: string, content: Uint8Array): Promise<void> {
   const temporary = `${path}.tmp`;
   const file = await disk.open(temporary, { mode: 'create' });
@@ -27,7 +29,9 @@ export async function replaceWhole(disk: Disk, path: string, content: Uint8Array
   await disk.rename(temporary, path);
 }
 
-/** Writes a small file that nobody relies on: tools and people read it. It is not synced. */
+/**
+ * Writes a file without syncing it. Use it only for informational files that the broker does not depend on.
+ */
 export async function writeHint(disk: Disk, path: string, content: Uint8Array): Promise<void> {
   const file = await disk.open(path, { mode: 'create' });
   try {
@@ -39,8 +43,9 @@ export async function writeHint(disk: Disk, path: string, content: Uint8Array): 
 }
 
 /**
- * Makes the folder and sees that it survives, with every folder above it: an earlier process may have made them and ended before it could do
- * this. Folders above that may not be touched were there before and are left alone.
+ * Creates the directory and syncs all of its ancestors, because an earlier process may have created them and
+ * exited before syncing them. Ancestors that we have no permission to open must have existed before, so they
+ * are skipped.
  */
 export async function makeDurableDirectory(disk: Disk, path: string): Promise<void> {
   await disk.makeDirectory(path);

@@ -1,8 +1,8 @@
-// Makes a topic from inside the broker, as CreateTopics would.
+// Creates a topic inside the broker, with the same validation as CreateTopics.
 import type { Broker } from '@moldau/broker';
 import { createTopics } from '@moldau/broker/metadata/create-topics.ts';
 
-/** How many partitions, or that and settings by Kafka's names. */
+/** A partition count, or an object with the partition count (default: 1) and Kafka topic configs. */
 export type NewTopic =
   | number
   | {
@@ -11,9 +11,9 @@ export type NewTopic =
     };
 
 /**
- * Not for users: its type would bring all of the broker's with it.
+ * Internal, because its type would expose all of the broker's types.
  * @internal
- * @throws Error with Kafka's reason when there can be no such topic
+ * @throws Error with Kafka's message if the topic is invalid
  */
 export async function createTopic({ services }: Broker, name: string, topic: NewTopic): Promise<void> {
   const { partitions = 1, configs = {} } = typeof topic === 'number' ? { partitions: topic } : topic;

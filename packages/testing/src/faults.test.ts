@@ -1,4 +1,4 @@
-// Transcripts: which faults were ordered, which requests come, and what becomes of each.
+// Each test injects faults, sends requests and checks the outcome of each request.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { batchOf } from '@moldau/broker/testing/batches.ts';
@@ -27,7 +27,7 @@ function world() {
   const clock = new SimulatedClock();
   const faults = new Faults({ clock, topicName: () => 'by-id' });
   let handled = 0;
-  /** What is answered: `handled`, an error code, or `cut`. */
+  /** Returns the outcome: `handled`, an error response, or `disconnected`. */
   const send = (...args: Parameters<typeof request>): unknown => {
     try {
       return faults.interceptor(request(...args), () => {

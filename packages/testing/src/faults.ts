@@ -1,11 +1,12 @@
-// What goes wrong with a broker under test, by order: requests that are refused, answered late, or lost with their connection.
+// Fault injection for the test broker: it can reject requests, delay responses or drop connections.
 //
-//   request --> [ cut after: 'request' ] --> [ refuse ] --> handler --> [ delay ] --> [ cut after: 'response' ] --> answer
+//   request --> [ disconnect after: 'request' ] --> [ reject ] --> handler
+//           --> [ delay ] --> [ disconnect after: 'response' ] --> response
 //
-// A fault applies to the next requests that match it, as often as it says, and is spent then. Where several match, the one that was
-// ordered first applies. What brokers of the cluster ask of each other is left alone.
+// A fault applies to the next `times` matching requests. If several faults match, the oldest applies.
+// Requests between brokers are never affected.
 //
-// Must stay true: requests of one connection are handled in their order, whatever is late.
+// Invariant: requests on one connection are handled in order, even if some responses are delayed.
 import { BadRequest } from '@moldau/broker/server/dispatch.ts';
 import type { InterceptedRequest, RequestInterceptor } from '@moldau/broker/server/request-interceptor.ts';
 import { ApiKey, type ApiName } from '@moldau/protocol';
@@ -14,20 +15,22 @@ import type { Clock } from '@moldau/runtime';
 import { isRefusable, refusedAnswer, type RefusableApi } from './refused-answer.ts';
 import { topicsOfRequest } from './topics-of-request.ts';
 
-/** The name of an error code, as in Kafka's protocol. */
+/** The name of a Kafka protocol error code. */
 export type ErrorName = Exclude<keyof typeof ErrorCode, 'NONE'>;
 
-/** Which requests a fault is for; what is left out does not matter. */
+/** Selects the requests that a fault applies to. Omitted fields match everything. */
 export interface FaultMatch {
-  /** Name of the API, as in Kafka's protocol: `Produce`, `Fetch`, `OffsetCommit`, … */
+  /** The Kafka API name: `Produce`, `Fetch`, `OffsetCommit`, … */
   readonly api?: ApiName;
-  /** Requests that are about this topic, alone or among others. */
+  /** Matches requests that include this topic. */
   readonly topic?: string;
-  /** Requests of clients with this client id. */
+  /** Matches requests with this client id. */
   readonly clientId?: string;
-  /** Requests to the broker with this id. */
+  /** Matches requests sent to the broker with this id. */
   readonly broker?: number;
-  /** How often; Infinity: until it is cleared. Default 1. */
+  /**
+   * The number of requests to affect. Use Infinity for all requests until the fault is cleared. Default: 1.
+   */
   readonly times?: number;
 }
 
@@ -37,20 +40,23 @@ export interface Refusal extends FaultMatch {
 }
 
 export interface Delay extends FaultMatch {
-  /** How much later the answer leaves, in ms of the broker's clock. The request is handled at once. */
+  /** The response delay, in ms of the broker's clock. The request itself is handled immediately. */
   readonly ms: number;
 }
 
 export interface Cut extends FaultMatch {
-  /** `request`: it has come and is not handled. `response`: it has been handled, and its answer is lost. Default `request`. */
+  /**
+   * `request` disconnects before the request is handled. `response` handles it and drops the response.
+   * Default: `request`.
+   */
   readonly after?: 'request' | 'response';
 }
 
-/** A fault that was ordered. */
+/** A handle to an injected fault. */
 export interface Fault {
-  /** How many requests it has met. */
+  /** The number of requests affected so far. */
   readonly met: number;
-  /** It meets no more. */
+  /** Deactivates the fault. */
   clear(): void;
 }
 
@@ -89,7 +95,7 @@ class OrderedFault implements Fault {
   }
 }
 
-/** What a fault has to know of the broker that it befalls. */
+/** The parts of the broker that fault injection needs. */
 export interface FaultyBroker {
   readonly clock: Pick<Clock, 'setTimer'>;
   topicName(id: Uint8Array): string | undefined;
@@ -104,9 +110,12 @@ export class Faults {
   }
 
   /**
-   * Answers requests with an error, for all that they ask: they are not handled. A Produce request with acks=0 gets no answer.
+   * Responds to matching requests with an error for every item, without handling them. A Produce request with
+   * acks=0 gets no response.
    *
-   *     broker.faults.refuse({ api: 'Produce', error: 'NOT_LEADER_OR_FOLLOWER', times: 3 });
+   *     broker.faults.reject({ api: 'Produce', error: 'NOT_LEADER_OR_FOLLOWER', times: 3 });
+   *
+   * @throws TypeError if the API cannot be rejected or the error name is unknown
    */
   refuse(refusal: Refusal): Fault {
     if (!isRefusable(refusal.api)) throw new TypeError(`how ${String(refusal.api)} refuses is not known`);
@@ -115,24 +124,28 @@ export class Faults {
     return this.#order(refusal, { kind: 'refuse', api: refusal.api, errorCode });
   }
 
-  /** Holds answers back; those behind them on the same connection wait as well, since a connection's answers keep their order. */
+  /**
+   * Delays matching responses. Later responses on the same connection also wait, because responses are sent
+   * in order.
+   * @throws RangeError if `ms` is negative
+   */
   delay(delay: Delay): Fault {
     if (!(delay.ms >= 0)) throw new RangeError(`an answer cannot be late by ${delay.ms} ms`);
     return this.#order(delay, { kind: 'delay', ms: delay.ms });
   }
 
-  /** Ends the connection of a request, before it is handled or instead of answering it. */
+  /** Closes the connection of a matching request, either before handling it or instead of responding. */
   cut(cut: Cut = {}): Fault {
     return this.#order(cut, { kind: 'cut', after: cut.after ?? 'request' });
   }
 
-  /** Forgets all that was ordered. */
+  /** Removes all faults. */
   clear(): void {
     for (const fault of this.#ordered) fault.clear();
     this.#ordered = [];
   }
 
-  /** What the broker calls for each request. */
+  /** The broker calls this for each request. */
   readonly interceptor: RequestInterceptor = (request, handle) => {
     if (this.#ordered.length === 0 || request.fromBroker) return handle();
     const effect = this.#next(request);
@@ -179,5 +192,5 @@ async function handledAndLost(answer: unknown): Promise<never> {
   throw broken();
 }
 
-/** What ends a connection. */
+/** Throwing this error closes the connection. */
 const broken = (): Error => new BadRequest('a fault of the test cuts the connection');

@@ -1,9 +1,10 @@
-// Gives a partition another leader, as ElectLeaders and reassignments do: brokers of one process share the data, so any can lead.
+// Moves a partition's leadership, like ElectLeaders or a reassignment. Brokers in one process share their
+// storage, so any of them can lead.
 import assert from 'node:assert/strict';
 import type { Broker } from '@moldau/broker';
 
 /**
- * @param to id of the new leader; default: the broker after the present one
+ * @param to the id of the new leader (default: the broker after the current leader)
  * @returns the id of the new leader
  */
 export async function moveLeader(

@@ -1,4 +1,4 @@
-// Every refusal is an answer that a client can read, in every version of its API, and says the error.
+// Every error response must be decodable and carry its error code, in every version of its API.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { APIS, EncodeError, Reader, Writer, type Codec } from '@moldau/protocol';
@@ -22,7 +22,7 @@ type Generated = Record<string, unknown>;
 const topicId = new Uint8Array(16);
 const commit = { partitionIndex: 0, committedOffset: 1, committedLeaderEpoch: -1, committedMetadata: null };
 
-/** Requests that ask for something, one for newer versions and perhaps one for older. */
+/** Non-empty sample requests: one for newer versions, and optionally one for older versions. */
 const something: Readonly<Record<string, object | readonly object[]>> = {
   AddPartitionsToTxn: [
     {
@@ -75,7 +75,7 @@ const something: Readonly<Record<string, object | readonly object[]>> = {
   ],
 };
 
-/** The request as the broker reads it in this version; undefined when it says what the version cannot. */
+/** Round-trips a request through a version's codec. Returns undefined if that version cannot encode it. */
 function asSent(codec: Codec<unknown>, message: unknown, version: number): unknown {
   const writer = new Writer();
   try {

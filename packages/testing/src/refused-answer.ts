@@ -1,4 +1,5 @@
-// The answer of an API that was refused: the error code wherever the API has one for what was asked, and nothing else.
+// Builds error responses for `faults.reject`. Each sets the error code for every item of the request and
+// contains no other data.
 import type { ApiKey } from '@moldau/protocol';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { newAddOffsetsToTxnResponse } from '@moldau/protocol/generated/add-offsets-to-txn.ts';
@@ -116,14 +117,14 @@ import {
 
 const NO_RECORDS = new Uint8Array(0);
 
-/** Those that a Fetch answer has at its top. */
+/** Errors that belong in the top-level field of a Fetch response. */
 const SESSION_ERRORS: ReadonlySet<number> = new Set([
   ErrorCode.FETCH_SESSION_ID_NOT_FOUND,
   ErrorCode.INVALID_FETCH_SESSION_EPOCH,
   ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR,
 ]);
 
-/** The APIs that can be refused: those whose answer for an error is written down here. */
+/** Error response builders for the APIs that can be rejected. */
 const ANSWERS = {
   AddOffsetsToTxn: (errorCode) => newAddOffsetsToTxnResponse({ errorCode }),
   AddPartitionsToTxn: (errorCode, { transactions, v3AndBelowTopics }: AddPartitionsToTxnRequest) => {
@@ -188,7 +189,7 @@ const ANSWERS = {
     }),
   EndTxn: (errorCode) => newEndTxnResponse({ errorCode }),
   Fetch: (errorCode, { topics, sessionId }: FetchRequest) =>
-    // A session's requests may name no partition; and some codes are about the session.
+    // An incremental fetch may list no partitions, and some errors concern the whole session.
     topics.length === 0 || SESSION_ERRORS.has(errorCode)
       ? newFetchResponse({ errorCode })
       : newFetchResponse({
@@ -208,7 +209,7 @@ const ANSWERS = {
             }),
           ),
         }),
-  // Up to version 3 one key is asked for, and the error is at the top.
+  // Versions up to 3 request one key and have a top-level error.
   FindCoordinator: (errorCode, { coordinatorKeys }: FindCoordinatorRequest) =>
     coordinatorKeys.length === 0
       ? newFindCoordinatorResponse({ errorCode, nodeId: -1 })
@@ -257,7 +258,8 @@ const ANSWERS = {
         }),
       ),
     }),
-  // Up to version 7 one group is asked for, and the error is at the top, and before version 2 at the partitions.
+  // Versions up to 7 request one group and have a top-level error. Before version 2, the error is per
+  // partition.
   OffsetFetch: (errorCode, { groups, topics }: OffsetFetchRequest) =>
     groups.length > 0
       ? newOffsetFetchResponse({
@@ -312,15 +314,17 @@ const ANSWERS = {
     }),
 } satisfies Partial<Record<keyof typeof ApiKey, (errorCode: number, request: never) => unknown>>;
 
-/** An API that can be answered with an error by `faults.refuse`. */
+/** An API that `faults.reject` supports. */
 export type RefusableApi = keyof typeof ANSWERS;
 
-/** Whether `faults.refuse` knows how a refusal by this API looks. */
 export function isRefusable(api: string): api is RefusableApi {
   return Object.hasOwn(ANSWERS, api);
 }
 
-/** What the API answers to `request` when all that it asks for is refused; undefined when the client expects no answer. */
+/**
+ * Creates a response in which every item of `request` has the error. Returns undefined if the client expects
+ * no response.
+ */
 export function refusedAnswer(api: RefusableApi, errorCode: number, request: unknown): unknown {
   return (ANSWERS[api] as (errorCode: number, request: unknown) => unknown)(errorCode, request);
 }

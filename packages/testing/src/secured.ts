@@ -1,9 +1,9 @@
-// What locks a broker under test: an authority and a certificate made for this one, an administrator, and nothing allowed unless granted. The same as
-// `moldau serve --secure`, but in memory.
+// Secures a test broker with a fresh CA and certificate, an admin user and deny-by-default ACLs. It is the
+// in-memory equivalent of `moldau serve --secure`.
 import { randomBytes } from 'node:crypto';
 import { createAuthority, issue } from '@moldau/broker/security/certificates/authority.ts';
 
-/** How to connect, as `connect` of @moldau/client takes it. */
+/** Connection options that can be passed to `connect()` of @moldau/client. */
 export interface TestConnection {
   readonly brokers: string[];
   readonly tls?: { readonly ca: string };
@@ -20,7 +20,7 @@ export interface Secured {
 }
 
 const ADMIN = 'admin';
-/** A test may let years pass. */
+/** Long enough for tests that advance the clock by years. */
 const DAYS = 36_500;
 
 export function securedBy(host: string): Secured {

@@ -1,4 +1,4 @@
-// The broker as a client under test meets it: over a real socket, by requests on the wire.
+// Tests the broker through wire-protocol requests over a real socket.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { describeTopic, fetch, produce, readAll } from '@moldau/broker/testing/calls.ts';
@@ -107,7 +107,8 @@ describe('its network', () => {
       answered = true;
     });
     const other = await connect(broker);
-    // Connected, and not served: another broker would have answered both long before a third.
+    // Use a second broker as a timer. By the time it responds, an unpaused first broker would have responded
+    // too.
     await using running = await startBroker({ topics: { orders: 1 } });
     const third = await connect(running);
     await produce(third, 'orders', batchOf(['b']));
@@ -148,7 +149,7 @@ describe('several brokers', () => {
     assert.notEqual(after, before);
     assert.equal(await heartbeat(clients[before] as SimulatedClient, member), ErrorCode.NOT_COORDINATOR);
     assert.equal((await findCoordinator(first, 'g')).nodeId, after);
-    // The new one has to load what the old one wrote; that is told to clients, which ask again.
+    // The new coordinator must load the group's state first. Clients retry until it has.
     let found = await committedOffset(clients[after] as SimulatedClient, 'g', 'orders', 0);
     while (found.error === ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
       found = await committedOffset(clients[after] as SimulatedClient, 'g', 'orders', 0);

@@ -1,10 +1,13 @@
-// A real broker for tests, in the test's own process: everything of the broker that serves, over a disk in memory, with a clock and faults
-// that the test is in charge of.
+// A real broker that runs inside the test's process. It uses an in-memory disk, and the test controls its
+// clock and injects faults.
 //
-//   client under test == TCP, 127.0.0.1 ==> TestNetwork --> startBrokers(...) --> SimulatedDisk (in memory)
+//   client under test == TCP, 127.0.0.1 ==> TestNetwork --> startBrokers(...) --> SimulatedDisk
 //                                                 clock: TestClock; requests: Faults
 //
-// Must stay true: ports, data and the clock stay over restarts; what was acknowledged survives even a power cut; `close` leaves nothing behind.
+// Invariants:
+// - Ports, data and the clock are preserved across restarts.
+// - Acknowledged data survives even a simulated power failure.
+// - `close` releases all resources.
 import assert from 'node:assert/strict';
 import { ensureUser } from '@moldau/broker/first-user.ts';
 import { startBrokers, type Broker, type RunningBrokers } from '@moldau/broker';
@@ -23,33 +26,42 @@ import { TestClock, type ClockMode, type ControllableClock, type ProcessClock } 
 import { TestNetwork } from './test-network.ts';
 
 export interface StartBrokerOptions {
-  /** How many brokers the cluster has. They share what is stored, so any of them can lead a partition. Default 1. */
+  /** The number of brokers. They share their storage, so any of them can lead a partition. Default: 1. */
   readonly brokers?: number;
-  /** Topics that are there when it has started, by name. */
+  /** Topics to create at startup, by name. */
   readonly topics?: Readonly<Record<string, NewTopic>>;
-  /** Settings by Kafka's names, as in server.properties. */
+  /** Broker configs, with the same keys as Kafka's server.properties. */
   readonly settings?: Readonly<Record<string, string | number | boolean>>;
-  /** `real`: time passes, and can be advanced. `manual`: time passes only when it is advanced. Default `real`. */
+  /**
+   * `real`: time passes normally and can also be advanced. `manual`: time passes only when advanced. Default:
+   * `real`.
+   */
   readonly clock?: ClockMode;
-  /** With TLS, log-ins and access rules, as `moldau serve --secure`; `connection` says how to get in. Default false. */
+  /**
+   * Enables TLS, SASL authentication and ACLs, like `moldau serve --secure`. `connection` has the admin's
+   * credentials. Default: false.
+   */
   readonly secure?: boolean;
-  /** What the broker says on stderr. Default `silent`. */
+  /** The level of the broker's log on stderr. Default: `silent`. */
   readonly log?: LogLevel;
 }
 
 /**
- * How a broker ends.
+ * How to shut a broker down.
  *
- * - `stop`       in order, as on SIGTERM
- * - `kill`       at once, as on SIGKILL: what was on its way is cut off
- * - `power-cut`  likewise, and what the disk had not been told to keep is lost: nothing that was acknowledged
+ * - `stop`: cleanly, as on SIGTERM.
+ * - `kill`: immediately, as on SIGKILL. In-flight requests are dropped.
+ * - `power-cut`: like `kill`, and unsynced writes are lost. Acknowledged data survives.
  */
 export type Ending = 'stop' | 'kill' | 'power-cut';
 
 const HOST = '127.0.0.1';
 const FOLDER = '/data';
 
-/** A test waits for nobody: groups start at once, time-outs may be short, and connections outlive a clock that is moved on by hours. */
+/**
+ * Defaults that keep tests fast: groups rebalance immediately, session timeouts may be short, and connections
+ * survive a clock that is advanced by hours.
+ */
 const TEST_SETTINGS: Readonly<Record<string, string | number | boolean>> = {
   'group.initial.rebalance.delay.ms': 0,
   'group.min.session.timeout.ms': 1,
@@ -61,14 +73,14 @@ const TEST_SETTINGS: Readonly<Record<string, string | number | boolean>> = {
   'moldau.clock.jump.delay.ms': 0,
 };
 
-/** One run of the cluster, from start to end. */
+/** One run of the cluster, from startup to shutdown. */
 interface Run {
   readonly clock: ProcessClock;
   readonly running: RunningBrokers;
 }
 
 export class TestBroker {
-  /** What happens to requests. Stays over restarts. */
+  /** Injects faults into requests. Faults persist across restarts. */
   readonly faults: Faults;
   readonly #clock: TestClock;
   readonly #network = new TestNetwork();
@@ -95,22 +107,25 @@ export class TestBroker {
     });
   }
 
-  /** Where the brokers listen, `host:port` each: the bootstrap servers. The same over restarts. */
+  /** The bootstrap servers, as `host:port`. They stay the same across restarts. */
   get brokers(): string[] {
     return [...this.#addresses];
   }
 
-  /** How a client connects: `connect(broker.connection)`. To a secured broker as `admin`, who may do everything. */
+  /**
+   * Options for `connect(broker.connection)`. For a secured broker, they authenticate as the super user
+   * `admin`.
+   */
   get connection(): TestConnection {
     return { brokers: this.brokers, ...this.#secured?.connection };
   }
 
-  /** The brokers' time. */
+  /** The brokers' clock. */
   get clock(): ControllableClock {
     return this.#clock;
   }
 
-  /** Starts it again over the same data, on the same ports. */
+  /** Starts the broker again with the same data and ports. */
   async start(): Promise<void> {
     assert(this.#closed === undefined, 'the broker has been closed');
     assert(this.#run === undefined, 'the broker runs already');
@@ -137,7 +152,7 @@ export class TestBroker {
     this.#addresses = running.addresses.map(({ host, port }) => `${host}:${port}`);
   }
 
-  /** Ends it; its data stays. Until `start`, whoever connects is cut off. */
+  /** Shuts the broker down and keeps its data. Until `start`, new connections are closed immediately. */
   async stop(how: Ending = 'stop'): Promise<void> {
     const run = this.#run;
     assert(run !== undefined, 'the broker does not run');
@@ -150,13 +165,13 @@ export class TestBroker {
     this.#disk = this.#disk.restart();
   }
 
-  /** `stop` and `start`. Clients have to connect again. */
+  /** Calls `stop` and then `start`. Clients must reconnect. */
   async restart(how: Ending = 'stop'): Promise<void> {
     await this.stop(how);
     await this.start();
   }
 
-  /** Nothing reaches the brokers or leaves them any more, and no connection ends: as when a cable is pulled. */
+  /** Stops all traffic to and from the brokers without closing connections, like an unplugged cable. */
   pauseNetwork(): void {
     this.#network.pause();
   }
@@ -165,26 +180,30 @@ export class TestBroker {
     this.#network.resume();
   }
 
-  /** Ends all connections; new ones are taken at once. */
+  /** Closes all connections. New connections are accepted immediately. */
   cutConnections(): void {
     this.#network.cut();
   }
 
-  /** Makes a topic and resolves when it can be written. */
+  /** Creates a topic and resolves when it is writable. */
   createTopic(name: string, topic: NewTopic = 1): Promise<void> {
     return createTopic(this.#any, name, topic);
   }
 
   /**
-   * Lets another broker lead a partition: clients that ask the old one are told NOT_LEADER_OR_FOLLOWER.
-   * @param to id of the new leader; default: the next broker
+   * Moves a partition's leadership. Clients that use the old leader get NOT_LEADER_OR_FOLLOWER.
+   * @param to the id of the new leader (default: the next broker)
    * @returns the id of the new leader
    */
   moveLeader(topic: string, partition: number, to?: number): Promise<number> {
     return moveLeader(this.#all, topic, partition, to);
   }
 
-  /** Lets another broker coordinate a group, or a transactional id: clients that ask the old one are told NOT_COORDINATOR. Returns the new one's id. */
+  /**
+   * Moves the coordinator of a group or a transactional id. Clients that use the old coordinator get
+   * NOT_COORDINATOR.
+   * @returns the id of the new coordinator
+   */
   moveCoordinator(
     of: { readonly group: string } | { readonly transactionalId: string },
     to?: number,
@@ -196,8 +215,8 @@ export class TestBroker {
   }
 
   /**
-   * Ends it for good, and forgets its data.
-   * @throws the reason why the broker gave up by itself, if it did
+   * Shuts the broker down permanently and discards its data.
+   * @throws the broker's fatal error, if it had one
    */
   close(): Promise<void> {
     this.#closed ??= this.#close();
@@ -234,15 +253,16 @@ function settingsOf(own: NonNullable<StartBrokerOptions['settings']>): BrokerSet
 }
 
 /**
- * Starts a broker, or several, in this process: in memory, on free ports of 127.0.0.1, for any Kafka client.
+ * Starts one or more in-memory brokers in this process, on free ports of 127.0.0.1. Any Kafka client can
+ * connect.
  *
  *     await using broker = await startBroker({ topics: { orders: 3 } });
  *     await using kafka = connect({ brokers: broker.brokers });
  *
- * @throws TypeError for settings that the broker does not take
+ * @throws TypeError if a config is invalid
  */
 export async function startBroker(options: StartBrokerOptions = {}): Promise<TestBroker> {
-  // From JavaScript: a list would make topics named 0, 1, …
+  // A JavaScript caller could pass an array, which would create topics named 0, 1, …
   if (Array.isArray(options.topics))
     throw new TypeError('`topics` is an object of topics by name, such as { orders: 3 }, not a list');
   const broker = new TestBroker(options);

@@ -1,28 +1,33 @@
-// The clock of a broker under test: real I/O goes on, time is the test's.
+// The test broker's clock. I/O is real, but the test controls time.
 //
-//   real     time passes by itself; `advance` lets it jump ahead
-//   manual   time passes only by `advance`: no session ends, no retention begins while a debugger holds the test
+//   real     time passes normally, and `advance` jumps ahead
+//   manual   time passes only through `advance`, so nothing expires while a debugger is paused
 //
-// The wall clock begins at the real time in both.
+// In both modes, the wall clock starts at the real time.
 //
-// `advance` runs one due timer after the other, each at its own time, and lets promises settle and I/O that is ready be handled behind each: what a
-// timer sets off has happened before the next one is due. What clients send over their sockets in answer comes when it comes: a member whose session time-out
-// is jumped over has not sent a heartbeat meanwhile, and is thrown out.
+// `advance` fires due timers one by one, each at its own time. After each timer, it lets promises settle and
+// ready I/O run, so that the timer's effects happen before the next one fires. It does not wait for clients.
+// A group member whose session timeout is skipped has sent no heartbeat and is removed.
 //
-// Must stay true: `monotonic` never goes back; no timer of a process that was killed fires.
+// Invariants:
+// - `monotonic` never decreases.
+// - Timers of a killed process never fire.
 import type { Clock, Timer } from '@moldau/runtime';
 
-/** Time for a test to move. */
+/** A clock that a test can advance. */
 export interface ControllableClock {
-  /** The broker's wall clock, in ms since 1970. */
+  /** The broker's wall clock, as a Unix timestamp in ms. */
   now(): number;
-  /** Lets `ms` milliseconds pass at once. Resolves when all that was due by then has been done. */
+  /**
+   * Advances the clock by `ms` milliseconds. Resolves after all timers due by then have fired.
+   * @throws RangeError if `ms` is negative
+   */
   advance(ms: number): Promise<void>;
 }
 
 export type ClockMode = 'real' | 'manual';
 
-/** setTimeout counts in a signed 32-bit integer and fires at once above it. */
+/** setTimeout fires immediately for delays above the signed 32-bit maximum. */
 const LONGEST_TIMEOUT_MS = 0x7fffffff;
 
 interface WaitingTimer extends Timer {
@@ -35,9 +40,11 @@ export class TestClock implements ControllableClock {
   readonly #mode: ClockMode;
   readonly #wallAtStartMs = Date.now();
   readonly #realAtStartMs = performance.now();
-  /** What `advance` has added to the real time; in manual mode, all there is. */
+  /** The total time added by `advance`. In manual mode, this is the whole elapsed time. */
   #advancedMs = 0;
-  /** By creation. Few: one for each session and each waiting fetch. */
+  /**
+   * In creation order. A linear scan is fine, because there is about one timer per session or delayed fetch.
+   */
   readonly #timers = new Set<WaitingTimer>();
   #alarm: NodeJS.Timeout | undefined;
   #alarmAtMs = Infinity;
@@ -62,7 +69,7 @@ export class TestClock implements ControllableClock {
     return turn;
   }
 
-  /** The clock as one run of the broker sees it; `kill` drops its timers. */
+  /** Returns a view of the clock for one run of the broker. Killing it cancels that run's timers. */
   forProcess(): ProcessClock {
     return new ProcessClock(this);
   }
@@ -78,7 +85,7 @@ export class TestClock implements ControllableClock {
     return timer;
   }
 
-  /** Drops all timers. */
+  /** Cancels all timers. */
   stop(): void {
     this.#timers.clear();
     clearTimeout(this.#alarm);
@@ -111,7 +118,10 @@ export class TestClock implements ControllableClock {
     timer.callback();
   }
 
-  /** Sets a real timer for what is due then; in manual mode only for what is due already, since a delay of 0 is no wait. */
+  /**
+   * Schedules a real timer for `dueMs`. In manual mode, it does so only for timers that are already due,
+   * because a zero delay needs no time to pass.
+   */
   #arm(dueMs: number): void {
     const waitMs = dueMs - this.monotonic();
     if (waitMs > 0 && this.#mode === 'manual') return;
@@ -119,7 +129,7 @@ export class TestClock implements ControllableClock {
     clearTimeout(this.#alarm);
     this.#alarmAtMs = dueMs;
     this.#alarm = setTimeout(() => this.#ring(), Math.min(Math.max(0, waitMs), LONGEST_TIMEOUT_MS));
-    // The broker lives as long as its test does.
+    // The timer must not keep the test process alive.
     this.#alarm.unref();
   }
 
@@ -133,7 +143,7 @@ export class TestClock implements ControllableClock {
   }
 }
 
-/** The clock of one run of the broker. After `kill` nothing of it runs. */
+/** The clock of one broker run. None of its callbacks run after `kill`. */
 export class ProcessClock implements Clock {
   readonly #clock: TestClock;
   #alive = true;
@@ -154,7 +164,7 @@ export class ProcessClock implements Clock {
     return this.#clock.setTimer(delayMs, () => this.#run(callback));
   }
 
-  /** I/O is real, and so is what comes after it. */
+  /** Uses setImmediate, because I/O is real. */
   defer(callback: () => void): void {
     setImmediate(() => this.#run(callback));
   }
@@ -168,7 +178,7 @@ export class ProcessClock implements Clock {
   }
 }
 
-/** Promises have settled, and I/O that was ready has been handled. */
+/** Resolves after pending promises have settled and ready I/O has been handled. */
 function settle(): Promise<void> {
   return new Promise((resolve) => {
     setImmediate(() => setImmediate(resolve));

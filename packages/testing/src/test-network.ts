@@ -1,13 +1,16 @@
-// The network of a broker under test: real TCP on 127.0.0.1, on ports that stay over restarts, and that can be cut or stand still.
+// The test broker's network: real TCP on 127.0.0.1, with ports that persist across restarts and connections
+// that can be closed or paused.
 //
-//   client == TCP == [ held listener ] --accept--> broker          up
-//                                      --destroy-->                 down: whoever connects is cut off at once
-//                    [ paused ]                                     nothing is read or written, nothing ends: as when a cable is out
+//   client == TCP == [ persistent listener ] --accept--> broker    up
+//                                            --destroy             down: connections are closed immediately
+//                    [ paused ]                                    no reads, writes or closes
 //
-// The listening sockets stay open while the broker is down: nobody else can take the ports, and a client sees its connection end where it would
-// otherwise see it refused.
+// The listening sockets stay open while the broker is down, so that no other process can take the ports. A
+// client therefore sees a closed connection instead of "connection refused".
 //
-// Must stay true: nothing is reordered, lost or doubled within a connection; `closed` comes once.
+// Invariants:
+// - Within a connection, no data is reordered, lost or duplicated.
+// - `closed` is called once.
 import type {
   Address,
   Connection,
@@ -26,13 +29,13 @@ interface HeldListener {
   readonly listener: Listener;
   /** Undefined while the broker is down. */
   accept: Accept | undefined;
-  /** Of the run of now. */
+  /** The TLS options of the current run. */
   tls: ListenerTls | undefined;
 }
 
 export class TestNetwork implements Network {
   readonly #network = new NodeNetwork();
-  /** In the order in which the brokers of a run listen. */
+  /** In the order in which the brokers start listening. */
   readonly #held: HeldListener[] = [];
   readonly #links = new Set<PausableConnection>();
   #listening = 0;
@@ -50,7 +53,7 @@ export class TestNetwork implements Network {
     };
   }
 
-  /** From broker to broker; what the far end accepts can be paused and cut. */
+  /** Opens a connection between brokers. It is paused and closed through its accepting side. */
   connect(address: Address, open: (connection: Connection) => ConnectionHandler): Promise<Connection> {
     return this.#network.connect(address, open);
   }
@@ -59,7 +62,7 @@ export class TestNetwork implements Network {
     return this.#network.secured(context);
   }
 
-  /** Nothing moves any more, on connections that are open or come to be, until `resume`. */
+  /** Pauses all current and future connections until `resume`. */
   pause(): void {
     this.#paused = true;
     for (const link of this.#links) link.still(true);
@@ -70,12 +73,12 @@ export class TestNetwork implements Network {
     for (const link of this.#links) link.still(false);
   }
 
-  /** All connections end now. */
+  /** Closes all connections. */
   cut(): void {
     for (const link of this.#links) link.destroy();
   }
 
-  /** The process behind it is gone, or stopped: nobody accepts, and the next run listens on the same ports. */
+  /** Called when the broker stops. Connections are rejected until the next run listens on the same ports. */
   down(): void {
     for (const held of this.#held) held.accept = undefined;
     this.cut();
@@ -116,13 +119,13 @@ interface Unwritten {
   readonly sent: (() => void) | undefined;
 }
 
-/** A connection of the broker's that can stand still. */
+/** A broker-side connection that can be paused. */
 class PausableConnection implements Connection, ConnectionHandler {
   readonly #connection: Connection;
   readonly #forget: () => void;
   handler: ConnectionHandler | undefined;
   #still = false;
-  /** The broker reads on. */
+  /** False while the broker itself has paused reading. */
   #reading = true;
   readonly #received: Uint8Array[] = [];
   readonly #unwritten: Unwritten[] = [];
@@ -195,7 +198,10 @@ class PausableConnection implements Connection, ConnectionHandler {
     this.#connection.destroy(error);
   }
 
-  /** What was on its way when all stood still is kept: its bytes are the network's only until this returns. */
+  /**
+   * Buffers data that arrives while paused. It must be copied, because `bytes` is valid only during this
+   * call.
+   */
   data(bytes: Uint8Array): void {
     if (this.#still || this.#received.length > 0) this.#received.push(bytes.slice());
     else this.handler?.data(bytes);

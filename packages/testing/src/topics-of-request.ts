@@ -1,10 +1,10 @@
-// Which topics a request is about, whichever API it is of: `topic` in a fault means these.
+// Extracts the topics from a request of any API, for matching a fault's `topic`.
 import { uuidEquals, ZERO_UUID } from '@moldau/protocol';
 
-/** Under which names messages keep their topics. */
+/** The fields that contain topics, directly or nested. */
 const LISTS = ['topicData', 'topics', 'topicNames', 'groups', 'transactions'] as const;
 
-/** @param nameOf the name of the topic with this id; undefined when there is none */
+/** @param findTopicName returns the name of a topic id, or undefined if it is unknown */
 export function topicsOfRequest(
   message: unknown,
   nameOf: (id: Uint8Array) => string | undefined,

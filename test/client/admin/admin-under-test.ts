@@ -1,4 +1,4 @@
-// What every test file of the admin begins with: a cluster, a client of it, and its admin, from `before` to `after`.
+// The shared fixture of the admin tests: a cluster, a connection to it, and an admin client.
 import { after, before } from 'node:test';
 import { createAdmin, type Admin } from '@moldau/client/admin/admin.ts';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
@@ -10,7 +10,7 @@ export interface AdminUnderTest {
   readonly admin: Admin;
 }
 
-/** Call it once at the top of a file; what it returns is filled in when the tests run. */
+/** Call this once at the top of a file. The returned object is populated in a `before` hook. */
 export function adminUnderTest(): AdminUnderTest {
   const made: { -readonly [Name in keyof AdminUnderTest]?: AdminUnderTest[Name] } = {};
   before(async () => {

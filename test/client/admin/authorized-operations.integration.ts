@@ -1,4 +1,4 @@
-// What descriptions tell of the asking user's rights, and producers that an administrator fences.
+// Tests authorized operations in describe responses, and fencing producers.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,4 +1,4 @@
-// The cluster itself, where partitions lie, and transactions, through the admin.
+// Tests the admin APIs for the cluster, replica placement and transactions.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,9 +1,9 @@
-// Waiting for what was changed at the controller to reach the other brokers.
+// Polls an assertion, for example until a metadata change has reached all brokers.
 
-/** ms: reached only on failure, so generous. */
+/** The timeout is generous because only failing tests reach it. */
 const PATIENCE = 20_000;
 
-/** Repeats the check until it holds. @throws what it threw last */
+/** Retries `check` until it succeeds. After the timeout, throws its last error. */
 export async function eventually(check: () => Promise<void>): Promise<void> {
   const end = performance.now() + PATIENCE;
   for (;;) {

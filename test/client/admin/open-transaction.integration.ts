@@ -1,4 +1,4 @@
-// What an open transaction does to offsets and lag, and how it is seen and ended from outside.
+// Tests how an open transaction affects lag, and how an admin client describes and aborts it.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -70,7 +70,7 @@ interface Producer {
   readonly producerEpoch: number;
 }
 
-/** A producer with an open transaction that has the topic's first partition. Asked again while a coordinator is being made. */
+/** Opens a transaction that includes partition 0 of the topic. Retries while the coordinator is loading. */
 async function begin(topic: string, transactionalId: string): Promise<Producer> {
   const coordinator = { coordinator: 'transaction', key: transactionalId } as const;
   let producer: Producer | undefined;
@@ -96,7 +96,9 @@ async function begin(topic: string, transactionalId: string): Promise<Producer> 
   return producer!;
 }
 
-/** Two records of the transaction. A broker of Kafka may have told of the partition before it leads it. */
+/**
+ * Produces two records in the transaction. Retries, because Kafka may advertise a leader before it is ready.
+ */
 async function produce(topic: string, transactionalId: string, producer: Producer): Promise<void> {
   const records = buildBatch({
     ...producer,

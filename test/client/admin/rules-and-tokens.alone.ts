@@ -1,4 +1,4 @@
-// Access rules and delegation tokens on our brokers: the tests that hold for Apache Kafka (whole-admin.alone.ts).
+// Runs the ACL and delegation token tests of whole-admin.alone.ts against Moldau.
 import { after, before } from 'node:test';
 import { aclTests } from './whole/acls.ts';
 import { startLockedMoldau } from './whole/locked-moldau.ts';

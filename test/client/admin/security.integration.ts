@@ -1,4 +1,5 @@
-// Users, access rules and quotas through the admin. Rules take an authorizer: without one the cluster says SECURITY_DISABLED, which is checked instead.
+// Tests the admin APIs for users, ACLs and quotas. Without an authorizer, the ACL test expects
+// SECURITY_DISABLED instead.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

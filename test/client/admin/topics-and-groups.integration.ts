@@ -1,4 +1,4 @@
-// Topics, settings, offsets and groups through the admin, on a real cluster.
+// Tests the admin APIs for topics, configs, offsets and groups against a real cluster.
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -12,7 +12,7 @@ import { eventually } from './eventually.ts';
 import { highestVersions, skipWithout } from '../skip-without.ts';
 
 const on = adminUnderTest();
-/** The first version of DescribeConfigs that tells types of settings. */
+/** The first DescribeConfigs version that returns config types. */
 const WITH_CONFIG_TYPES = 3;
 
 describe('topics', () => {
@@ -78,7 +78,7 @@ describe('topics', () => {
     );
     await assert.rejects(on.admin.topics.describe(name), { code: 'UNKNOWN_TOPIC_OR_PARTITION' });
     await on.admin.topics.apply(declared);
-    // A broker of Kafka hears of a change a moment after the controller has made it.
+    // Kafka brokers learn of a change shortly after the controller commits it.
     await eventually(async () => assert.deepEqual(await on.admin.topics.apply(declared), []));
     const steps = await on.admin.topics.apply([
       { topic: name, partitions: 4, configs: { 'retention.ms': null, 'cleanup.policy': 'compact' } },
@@ -210,7 +210,7 @@ test('a group with members keeps its offsets; members can be removed', async () 
   await on.admin.topics.create({ topic, partitions: 1 });
   await on.cluster.topics([topic]);
   (await on.admin.groups.alterOffsets(group, [{ topic, partition: 0, offset: 0 }])).orThrow();
-  // The last version in which a member may join at once, without being given its id first.
+  // Version 3 is the last that lets a member join without first being assigned a member ID.
   const joined = await on.cluster.request(
     { coordinator: 'group', key: group },
     { request: joinGroupRequest, response: joinGroupResponse },
@@ -239,7 +239,7 @@ test('a group with members keeps its offsets; members can be removed', async () 
     'a plan is always told',
   );
   const refused = await on.admin.groups.alterOffsets(group, [{ topic, partition: 0, offset: 0 }]);
-  // Brokers before Kafka 2.4 look at the state of the group first.
+  // Brokers before Kafka 2.4 check the group state first.
   assert.match(refused.errors[0]?.code ?? '', /^(UNKNOWN_MEMBER_ID|REBALANCE_IN_PROGRESS)$/);
   assert.match(refused.errors[0]?.message ?? '', /stop its consumers/);
   await assert.rejects(on.admin.groups.delete(group), { code: 'NON_EMPTY_GROUP', group });

@@ -1,5 +1,6 @@
-// Every method of the admin on a Kafka cluster of several nodes: what takes brokers that come and go, a quorum that changes, several log directories,
-// access rules and logins. What one cluster of any kind shows is in the *.integration.ts files.
+// Tests every admin method against a multi-node Kafka cluster. This covers cases that need broker restarts,
+// quorum changes, multiple log directories, ACLs or authentication. The *.integration.ts files cover the
+// rest.
 import assert from 'node:assert/strict';
 import { after, before } from 'node:test';
 import { aclTests } from './whole/acls.ts';

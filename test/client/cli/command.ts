@@ -1,4 +1,4 @@
-// The `moldau` command as a child process, with its output, its complaints and how it ended.
+// Runs the `moldau` CLI as a child process and captures its output and exit status.
 
 import { spawn } from 'node:child_process';
 import { mkdtempSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 export const MAIN = fileURLToPath(new URL('../../../packages/cli/bin/moldau.mjs', import.meta.url));
-/** A command that takes longer has hung, in ms. */
+/** A command that runs longer than this is considered hung. */
 const TIME_LIMIT_MS = 60_000;
 
 export interface Ended {
@@ -18,13 +18,13 @@ export interface Ended {
 
 export interface CommandOptions {
   readonly input?: string | Uint8Array;
-  /** Ends the command as Ctrl-C does. */
+  /** Sends SIGINT when aborted, like Ctrl-C. */
   readonly interrupt?: AbortSignal;
-  /** Called with everything it has written, whenever there is more. */
+  /** Called with all output so far, whenever more arrives. */
   readonly onOutput?: (out: string, err: string) => void;
 }
 
-/** A runner of commands against these brokers, with profiles of its own. */
+/** Returns a function that runs CLI commands against these brokers, with an isolated profile directory. */
 export function commandFor(
   brokers: readonly string[],
 ): (args: readonly string[], options?: CommandOptions) => Promise<Ended> {
@@ -54,7 +54,7 @@ export function commandFor(
       options.interrupt?.addEventListener('abort', () => child.kill('SIGINT'));
       child.once('error', reject);
       child.once('close', (status) => resolve({ status, out: text('out'), err: text('err') }));
-      // A command that ended early does not read its input.
+      // Ignore EPIPE from a command that exits without reading its input.
       child.stdin.on('error', () => {});
       child.stdin.end(options.input ?? '');
     });

@@ -1,4 +1,5 @@
-// The command at a broker of which one segment is damaged: nothing waits without a word, and nothing takes the partition for empty.
+// Tests the CLI against a broker with a corrupt segment. No command may hang silently or report the partition
+// as empty.
 
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
@@ -12,7 +13,7 @@ import { commandFor, MAIN, type Ended } from './command.ts';
 const data = mkdtempSync(join(tmpdir(), 'moldau-damaged-'));
 let moldau: ReturnType<typeof commandFor>;
 let stop: () => Promise<unknown>;
-/** The reader that came upon the damage. */
+/** The result of the first consumer, which triggers detection of the corruption. */
 let first: Ended;
 
 async function serve(): Promise<void> {
@@ -47,7 +48,7 @@ test('consume --exit gives what is whole, names the partition, and ends', () => 
   assert.match(first.err, /^moldau: .*KAFKA_STORAGE_ERROR.*orders-0.*\n.*moldau doctor/m);
 });
 
-// Whoever asks that partition is told to try again, and would until the command is ended.
+// The partition returns a retriable error, so a command that kept retrying would run into this long timeout.
 const PATIENT = ['--timeout', '10m'];
 
 test('doctor names it, and does not wait for it', async () => {

@@ -1,4 +1,4 @@
-// `moldau doctor`, `trace`, `bench` and `completion`: what they show of a cluster that is well.
+// Tests `moldau doctor`, `trace`, `bench` and `completion` against a healthy cluster.
 
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
@@ -96,7 +96,7 @@ describe('moldau, looking at a cluster', () => {
         .map((line) => line.split('\t')[0]!);
     assert.deepEqual(await words('topics', 'de'), ['describe', 'delete']);
     assert.deepEqual(await words('consume', '--fr'), ['--from']);
-    // Brokers that do not answer within a moment are not waited for.
+    // Completion has a short timeout, so retry until the brokers respond in time.
     await eventually(async () =>
       assert.deepEqual(await words('topics', 'describe', topic.slice(0, -2)), [topic]),
     );

@@ -1,4 +1,4 @@
-// `moldau produce`, `consume` and `groups` together: what goes in comes out, byte for byte.
+// Tests that records pass through `moldau produce`, `consume` and `groups` unchanged.
 
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';

@@ -1,4 +1,5 @@
-// The command against a Kafka behind TLS and logins: every option of connecting, and what doctor finds when one of them is wrong.
+// Tests the connection options of the CLI against a Kafka with TLS and SASL, and how `doctor` diagnoses wrong
+// options.
 
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -37,7 +38,7 @@ describe('moldau and a secured cluster', () => {
     await kafka.close();
     rmSync(folder, { recursive: true, force: true });
   });
-  /** A test with that Kafka; skipped, and why, where it could not be started. */
+  /** Defines a test that is skipped if Kafka could not be started. */
   const secured = (name: string, body: (kafka: SecuredKafka) => Promise<void>): void => {
     void it(name, async (t: TestContext) => {
       if (kafka === undefined) t.skip(missing);

@@ -1,4 +1,4 @@
-// Users, quotas and access rules by the command, on a cluster that may have an authorizer or not.
+// Tests the CLI commands for users, quotas and ACLs, on a cluster with or without an authorizer.
 
 import assert from 'node:assert/strict';
 import { writeFileSync, mkdtempSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// `moldau groups` with share groups: members, how many records are left, where it begins.
+// Tests `moldau groups` with share groups.
 
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';

@@ -1,4 +1,4 @@
-// `moldau topics`, `configs` and what is said when something is wrong, as a script sees it: output, complaints, exit codes.
+// Tests the output, error messages and exit codes of `moldau topics` and `moldau configs`.
 
 import assert from 'node:assert/strict';
 import { writeFileSync, mkdtempSync } from 'node:fs';

@@ -1,4 +1,4 @@
-// `moldau transactions`: what is open is shown, and aborted as a whole.
+// Tests aborting an open transaction with `moldau transactions`.
 
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';

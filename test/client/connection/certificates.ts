@@ -1,22 +1,22 @@
-// Certificates for one test run: an authority, a broker's certificate for `localhost` and one that has expired, a client's, and another authority
-// that nobody trusts.
+// Generates the certificates for a test run: a CA, a valid and an expired broker certificate for `localhost`,
+// a client certificate, and a client certificate from an untrusted CA.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runCommand } from '../../interop/run-command.ts';
 import { needCommand } from '../../interop/missing-tool.ts';
 
 export interface Certificates {
-  /** PEM, here and below. */
+  /** All certificates and keys are in PEM format. */
   readonly ca: string;
   readonly client: { readonly cert: string; readonly key: string };
   readonly stranger: { readonly cert: string; readonly key: string };
-  /** Files for Kafka: key and certificate in one, and what it trusts. */
+  /** The paths of the PEM keystores and the truststore for Kafka. */
   readonly keyStore: string;
   readonly expiredKeyStore: string;
   readonly trustStore: string;
 }
 
-/** @throws MissingTool without openssl */
+/** @throws MissingTool if openssl is missing */
 export async function makeCertificates(folder: string): Promise<Certificates> {
   const openssl = needCommand(['openssl'], 'make certificates');
   mkdirSync(folder, { recursive: true });

@@ -1,4 +1,4 @@
-// An address that stays while what is behind it changes, as a name in the DNS or a load balancer does.
+// A TCP relay with a stable address and a changeable target, like a DNS name or a load balancer.
 import { createServer, connect as dial, type AddressInfo, type Server, type Socket } from 'node:net';
 
 export class Relay {
@@ -24,7 +24,7 @@ export class Relay {
     return `127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
   }
 
-  /** Where connections go from now on. */
+  /** Sets the target for new connections. */
   leadTo(target: string): void {
     this.#target = target;
   }

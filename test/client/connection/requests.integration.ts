@@ -1,4 +1,4 @@
-// Requests to every kind of target of a real cluster, and what becomes of them when connections are cut.
+// Tests request routing to every kind of target on a real cluster, including after disconnects.
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
@@ -27,7 +27,7 @@ import { highestVersions } from '../skip-without.ts';
 
 const LIST = { request: listGroupsRequest, response: listGroupsResponse };
 const DESCRIBE = { request: describeGroupsRequest, response: describeGroupsResponse };
-/** The first version of Metadata that tells ids of topics. */
+/** The first Metadata version that returns topic IDs. */
 const WITH_TOPIC_IDS = 10;
 const CREATE = { request: createTopicsRequest, response: createTopicsResponse };
 
@@ -43,7 +43,7 @@ async function create(cluster: OpenCluster, name: string, numPartitions: number)
   assert.equal(message.topics[0]?.errorCode, 0, message.topics[0]?.errorMessage ?? '');
 }
 
-/** A network whose connections the test holds. */
+/** Returns a network that exposes its open connections. */
 function held(): { network: Dialer; connections: Set<Connection> } {
   const real = new NodeNetwork();
   const connections = new Set<Connection>();
@@ -87,7 +87,7 @@ describe('requests', () => {
         cluster.request({ coordinator: 'group', key }, DESCRIBE, newDescribeGroupsRequest({ groups: [key] })),
       ),
     );
-    // A broker that is not the coordinator would say so.
+    // Error 16 is NOT_COORDINATOR.
     for (const { message } of answers) assert.notEqual(message.groups[0]?.errorCode, 16);
     assert.equal(
       await cluster.version('controller', CREATE),
@@ -151,7 +151,7 @@ describe('requests', () => {
       await using cluster = openCluster({ brokers: under.brokers, clientId: under.uniqueName('told') });
       await cluster.request('any', LIST, newListGroupsRequest());
       const own = seen.filter(({ clientId }) => clientId === cluster.clientId);
-      // A broker that does not know the version of the first question is asked again.
+      // ApiVersions is repeated if the broker does not support the first version that the client tries.
       const apis = [...new Set(own.map(({ api }) => api))];
       assert.deepEqual(apis.slice(0, 2), ['ApiVersions', 'ListGroups']);
       assert.ok(own.every(({ requestBytes, responseBytes }) => requestBytes > 10 && responseBytes! > 4));

@@ -1,4 +1,5 @@
-// Which broker the security suite runs against. A file that wants another one than Apache Kafka says so before it imports the suite.
+// Selects the broker for the security suite. To test a broker other than Apache Kafka, override `start`
+// before importing the suite.
 import { startSecuredKafka, type SecuredKafka } from './secured-kafka.ts';
 
 export const chosen: { start: () => Promise<SecuredKafka> } = { start: startSecuredKafka };

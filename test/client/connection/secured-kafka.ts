@@ -1,4 +1,4 @@
-// A Kafka of one's own with every kind of door: plain, TLS, TLS with client certificates, and logins with and without TLS.
+// Starts a Kafka with every kind of listener: plaintext, TLS, mutual TLS, and SASL with and without TLS.
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,29 +8,32 @@ import { freePort } from '../../interop/moldau-process.ts';
 import type { OauthToken } from '@moldau/client/connection/sasl/sasl-options.ts';
 import { makeCertificates, type Certificates } from './certificates.ts';
 
-/** ms that a login lasts; the client logs in anew within its last seventh (KIP-368), which has to be long enough for a loaded machine. */
+/**
+ * The SASL session lifetime. The client reauthenticates in its last seventh (KIP-368), which must be long
+ * enough for a loaded machine.
+ */
 export const SESSION = 10_000;
 
 export interface SecuredKafka {
-  /** Addresses of the listeners. */
+  /** The addresses of the listeners. */
   readonly plain: string;
   readonly tls: string;
   readonly mutualTls: string;
   readonly login: string;
   readonly loginTls: string;
-  /** TLS with a certificate that has expired. */
+  /** A TLS listener with an expired certificate. */
   readonly expiredTls: string;
   readonly certificates: Certificates;
-  /** It says by an alert of TLS that it does not trust a client's certificate. */
+  /** Whether the broker sends a TLS alert for an untrusted client certificate. */
   readonly saysWhoIsStrange: boolean;
-  /** For alice, in a form that the broker takes. */
+  /** Creates a token for alice that this broker accepts. */
   readonly token: (lifetimeMs: number) => OauthToken;
-  /** Ends it and starts it again, with all it has stored, on other ports. The addresses of before are nobody's. */
+  /** Restarts the broker on different ports with the same data. */
   move(): Promise<{ readonly plain: string }>;
   close(): Promise<void>;
 }
 
-/** @throws MissingTool without Java, Maven or openssl */
+/** @throws MissingTool if Java, Maven or openssl is missing */
 export async function startSecuredKafka(): Promise<SecuredKafka> {
   const installation = await installKafka();
   const folder = await mkdtemp(join(tmpdir(), 'moldau-secured-kafka-'));

@@ -1,4 +1,4 @@
-// A Moldau with the same doors as the secured Kafka (secured-kafka.ts), by the same settings. Its tokens are signed: it takes no others.
+// Starts Moldau with the same listeners and configs as secured-kafka.ts. Moldau accepts only signed JWTs.
 import { writeFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -9,7 +9,7 @@ import { makeCertificates } from './certificates.ts';
 import { freePorts, settings, type SecuredKafka } from './secured-kafka.ts';
 import { issuer } from './token-issuer.ts';
 
-/** @throws MissingTool without openssl */
+/** @throws MissingTool if openssl is missing */
 export async function startSecuredMoldau(): Promise<SecuredKafka> {
   const folder = await mkdtemp(join(tmpdir(), 'moldau-secured-'));
   const remove = (): Promise<void> => rm(folder, { recursive: true, force: true });

@@ -1,3 +1,3 @@
-// TLS and SASL against Moldau, with the settings that Kafka has.
+// Runs the TLS and SASL suite against Moldau, with the same configs as Kafka.
 import './choose-moldau.ts';
 import './security-suite.ts';

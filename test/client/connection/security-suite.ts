@@ -1,4 +1,5 @@
-// TLS and SASL against the broker that was chosen (secured-broker.ts): what works, and what a person is told when something does not fit.
+// Tests TLS and SASL against the broker selected in secured-broker.ts, including the error message for each
+// misconfiguration.
 import assert from 'node:assert/strict';
 import { pbkdf2Sync } from 'node:crypto';
 import { after, before, describe, it, type TestContext } from 'node:test';
@@ -23,7 +24,7 @@ import { chosen } from './secured-broker.ts';
 import { SESSION, type SecuredKafka } from './secured-kafka.ts';
 
 const FIND = { request: findCoordinatorRequest, response: findCoordinatorResponse };
-/** Where a broker does not say what it did not like. */
+/** The error when the broker closes the connection without giving a reason. */
 const HUNG_UP = /the broker closed the connection before it answered/;
 const BOB = 'bob-secret, =';
 const VERSIONS = ['TLSv1.2', 'TLSv1.3'] as const;
@@ -42,7 +43,7 @@ before(async () => {
 });
 after(() => kafka?.close());
 
-/** A test with the Kafka of this file; skipped, and why, where it could not be started. */
+/** Defines a test that is skipped if the broker could not be started. */
 function secured(name: string, body: (kafka: SecuredKafka) => Promise<void>): void {
   void it(name, { timeout: 60_000 }, async (t: TestContext) => {
     if (kafka === undefined) t.skip(missing);
@@ -58,7 +59,7 @@ async function using<T>(options: ClusterOptions, body: (cluster: OpenCluster) =>
 const works = (options: ClusterOptions): Promise<void> =>
   using(options, async (cluster) => {
     await cluster.allTopics();
-    // The broker that the cluster advertises is reached in the same way, in every lane.
+    // Every kind of connection to the advertised broker uses the same security options.
     const [id] = cluster.image.brokers.keys();
     for (const lane of ['main', 'fetch 0', 'group'] as const) {
       const { message } = await cluster.request(
@@ -84,7 +85,7 @@ const fails = (options: ClusterOptions, code: string, message: RegExp): Promise<
     },
   );
 
-/** One mechanism a request: Kafka alters a user once in each. */
+/** Sends one request per mechanism, because Kafka allows each user only once per request. */
 async function addScramUser(plain: string, name: string, password: string): Promise<void> {
   const api = { request: alterUserScramCredentialsRequest, response: alterUserScramCredentialsResponse };
   const salt = Buffer.from('a salt of its own');
@@ -237,7 +238,7 @@ describe('SASL', () => {
         assert.deepEqual([healthy, error?.code], [false, 'SASL_AUTHENTICATION_FAILED']);
         const before = refusals;
         assert.ok(before <= 2 * (asked.length + 1), `${before} logins were tried`);
-        // As long as a client with the right password takes for many requests, with a new login each.
+        // Let time pass by authenticating repeatedly with the correct password.
         for (let round = 0; round < 10; round++)
           await works({ brokers: [login], sasl: { ...sasl, password: 'alice-secret' } });
         assert.ok(refusals - before <= 2, `${refusals - before} logins were tried without anybody asking`);
@@ -274,7 +275,7 @@ describe('SASL', () => {
       await using({ brokers: [login], clientId, sasl }, async (cluster) => {
         await cluster.allTopics();
         const [id] = cluster.image.brokers.keys();
-        // Well into the second session.
+        // Run well into the second session.
         const end = performance.now() + 1.25 * SESSION;
         while (performance.now() < end) {
           const request = newFindCoordinatorRequest({ coordinatorKeys: ['g'] });
@@ -297,7 +298,7 @@ describe('SASL', () => {
 });
 
 describe('re-bootstrap (KIP-1102)', () => {
-  // The last one: afterwards the addresses of before are nobody's.
+  // This must be the last test, because it changes the broker addresses.
   secured(
     'finds the cluster again when all its brokers have moved, by its old bootstrap address',
     async (kafka) => {

@@ -1,2 +1,2 @@
-// TLS and SASL against Apache Kafka.
+// Runs the TLS and SASL suite against Apache Kafka.
 import './security-suite.ts';

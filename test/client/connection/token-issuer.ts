@@ -1,11 +1,11 @@
-// Somebody who signs tokens for OAUTHBEARER, and publishes his key.
+// A test issuer of JWTs for OAUTHBEARER.
 import { generateKeyPairSync, sign } from 'node:crypto';
 import type { OauthToken } from '@moldau/client/connection/sasl/sasl-options.ts';
 
 export interface TokenIssuer {
-  /** What is published (JWKS). */
+  /** The public keys as a JWKS document. */
   readonly keys: string;
-  /** For alice. */
+  /** Issues a token for alice. */
   readonly token: (lifetimeMs: number) => OauthToken;
 }
 

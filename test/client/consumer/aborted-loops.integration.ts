@@ -1,4 +1,4 @@
-// A loop whose signal is aborted ends before the next record, however many wait; what it did not hand out comes to the next loop.
+// Tests that an aborted loop stops before the next buffered record, and that the next loop resumes there.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';

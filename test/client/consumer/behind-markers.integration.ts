@@ -1,4 +1,5 @@
-// A consumer that has read everything stands behind the markers and aborted records at the end of the log, and commits that: its lag is 0.
+// Tests that a consumer advances past trailing transaction markers and aborted records, and commits that
+// position, so its lag is 0.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -64,7 +65,10 @@ for (const [name, read] of Object.entries(readers)) {
     }) as Consumer;
     let count = 0;
     const reading = read(consumer, (more) => (count += more));
-    /** Until the group has committed the end of the log: 3 records, their marker, and two offsets for each aborted transaction. */
+    /**
+     * Waits until the group has committed `end`. The log has 3 records, their marker, and two offsets per
+     * aborted transaction.
+     */
     const reaches = async (end: number): Promise<void> => {
       const deadline = performance.now() + 20_000;
       for (;;) {
@@ -79,7 +83,7 @@ for (const [name, read] of Object.entries(readers)) {
       }
     };
     await reaches(6);
-    // And those that come while the reader waits at the end.
+    // Also advance past transactions that are aborted while the consumer is idle.
     await abort();
     await abort();
     await reaches(10);

@@ -1,4 +1,5 @@
-// Consumers of a group: they share partitions, hand them over without losing or repeating what was processed and committed, and see new topics.
+// Tests that group members share partitions, rebalance without losing or repeating records, and discover new
+// topics.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 

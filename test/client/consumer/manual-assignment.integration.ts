@@ -1,4 +1,5 @@
-// A consumer of partitions that it names itself: every codec, seeks, pauses, positions that the log does not have any more, commits.
+// Tests a consumer with manually assigned partitions: codecs, seeking, pausing, out-of-range offsets and
+// commits.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 
@@ -159,7 +160,7 @@ test('pausing in the middle of a loop stops that partition at once', async () =>
     if ((seen[0] ?? 0) + (seen[1] ?? 0) === 6) break;
   }
   assert.deepEqual(seen, { 0: 1, 1: 5 });
-  // Whichever partition comes first: the record that the loop was left with is read again.
+  // The record on which the loop exited is redelivered, whichever partition it was from.
   assert.equal(consumer.position({ topic: name, partition: 0 }), inHand === 0 ? 0 : 1);
 });
 

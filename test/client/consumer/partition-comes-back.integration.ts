@@ -1,4 +1,4 @@
-// A partition that goes and comes back is read from where it is to be read now, whatever is still under way from before.
+// Tests that a reassigned partition is read from its new position, regardless of in-flight fetches.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -34,7 +34,7 @@ test('the answer to a fetch from before it went is not taken for one of now', as
     fetch: { maxWait: 5_000 },
   });
   consumer.start();
-  // Now a fetch from 500 on is held back by the broker.
+  // The broker is now holding a fetch from offset 500.
   await sleep(500);
   consumer.assign([]);
   consumer.assign([{ topic, partition: 0, offset: 480 }]);

@@ -1,4 +1,4 @@
-// Puts batches into partitions exactly as a test wants them, below the producer: codecs, transactions, sizes.
+// Sends handcrafted batches without the producer, so that a test controls codecs, transactions and sizes.
 import assert from 'node:assert/strict';
 
 import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
@@ -46,7 +46,7 @@ export class RawProducer implements AsyncDisposable {
     assert.equal(message.topics[0]?.errorCode, 0, message.topics[0]?.errorMessage ?? '');
   }
 
-  /** The base offset. A topic that was just made may have no leader yet. */
+  /** Sends one batch and returns its base offset. Retries, because a new topic may have no leader yet. */
   async send(
     topic: string,
     partition: number,
@@ -78,7 +78,7 @@ export class RawProducer implements AsyncDisposable {
     }
   }
 
-  /** Records whose values are the numbers from `from` on. */
+  /** Sends records whose values are consecutive numbers starting at `from`. */
   async sendNumbers(
     topic: string,
     partition: number,

@@ -1,4 +1,4 @@
-// A topic that is deleted and made anew under a group that reads it is another topic: all that is written to it is read.
+// Tests that a group treats a deleted and recreated topic as a new topic and reads it from the start.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -24,7 +24,7 @@ after(async () => {
 });
 
 test('nothing of the new topic is passed over, though positions in the old one were further on', async (t) => {
-  // Without ids of topics, a new one looks like the old one that has lost its last records: those that are there by then are passed over.
+  // Without topic IDs, a recreated topic looks like a truncated one, so its first records may be skipped.
   if (await skipWithout(t, under.brokers, { Metadata: 10 })) return;
   const topic = under.uniqueName('made-anew');
   await kafka.admin.topics.create({ topic, partitions: 1 });
@@ -50,7 +50,7 @@ test('nothing of the new topic is passed over, though positions in the old one w
   await until('old 9');
   await kafka.admin.topics.delete([topic]);
   await sleep(300);
-  // A Kafka with ZooKeeper answers before the topic is gone.
+  // With ZooKeeper, Kafka responds before the topic is actually deleted.
   await eventually(async () => void (await kafka.admin.topics.create({ topic, partitions: 1 })));
   for (let i = 0; i < 5; i++) await producer.send(topic, { value: `new ${i}` });
   await until('new 4');

@@ -1,4 +1,5 @@
-// Topics and partitions that come about under a group that reads from the end, on our broker in a simulated world: nothing of them is passed over.
+// Tests, on a simulated cluster, that a group that starts at the log end misses no records of new topics and
+// partitions.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -11,13 +12,13 @@ const COUNT = 40;
 interface Story {
   readonly world: SimulatedCluster;
   readonly kafka: Kafka;
-  /** Sends as many records, one every 50 ms, to the partition. */
+  /** Sends COUNT records, one every 50 ms. */
   readonly send: (partition?: number) => Promise<string[]>;
-  /** What a member of a group has read since. */
+  /** The values that the group has consumed. */
   readonly seen: string[];
 }
 
-/** A group of two that reads topic `t`, with the settings of a consumer that is told no more than it has to be. */
+/** Defines a test in which two members with default options consume topic `t`. */
 function story(
   name: string,
   { exists, from }: { readonly exists: boolean; readonly from: (now: number) => From },

@@ -1,4 +1,5 @@
-// Every example of docs/ and of the packages' own pages is run as it is printed, against a broker of its own, and must print what the page says.
+// Runs every example in docs/ and the package READMEs against its own broker, and compares the output with
+// the page.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,7 +12,7 @@ import { startBroker } from '@moldau/testing';
 import { examplesOf } from './examples.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
-/** Inside the project, so that a program finds the packages by their names as an application does. */
+/** The directory is inside the repository, so that the examples can import the packages by name. */
 const folder = join(root, '.cache', `docs-examples-${process.pid}`);
 const run = promisify(execFile);
 const RUN_TIMEOUT_MS = 60_000;

@@ -1,18 +1,18 @@
-// The examples of a page: programs in TypeScript, each with what it prints when that is shown behind it.
+// Extracts the TypeScript examples from a Markdown page.
 //
-//   ```ts        a whole program, run as it stands (`localhost:9092` becomes the broker under test)
-//   ```ts skip   only its types are checked: it needs what a test has not
-//   ```text      what the program before it prints
+//   ```ts        a complete program, which is run with `localhost:9092` replaced by the test broker
+//   ```ts skip   a program that is only type-checked
+//   ```text      the expected output of the preceding program
 
 export interface Example {
-  /** Line of the page on which the program begins. */
+  /** The line of the page on which the example starts. */
   readonly line: number;
   readonly program: string;
   readonly run: boolean;
   readonly prints: string | undefined;
 }
 
-/** All programs of a page in their order. */
+/** Returns the examples of a page in order. */
 export function examplesOf(markdown: string): Example[] {
   const examples: Example[] = [];
   const blocks = markdown.matchAll(/^```(\w+)([^\n]*)\n([\s\S]*?)^```$/gm);

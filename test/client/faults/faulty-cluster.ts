@@ -1,6 +1,5 @@
-// A cluster that is reached only through flaky proxies, and whose processes are killed and come back: Moldau, three brokers in one process, or one
-// node of Apache Kafka.
-//
+// A cluster behind flaky proxies, whose process can be killed and restarted. It is either three Moldau
+// brokers in one process or one Kafka node.
 //   client ==> proxy P+i ==> broker i            the brokers advertise the proxies' ports
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -12,12 +11,12 @@ import { installKafka } from '../../interop/java/tools.ts';
 import { KAFKA_TEST_SETTINGS, TEST_SETTINGS } from '../test-settings.ts';
 import { DEFAULT_PLAN, FlakyProxy, QUIET_PLAN, type FatePlan } from './flaky-proxy.ts';
 
-/** What runs behind the proxies. */
+/** The broker process behind the proxies. */
 interface Process {
-  /** Where its brokers listen now. */
+  /** The current ports of its brokers. */
   readonly ports: readonly number[];
   start(): Promise<void>;
-  /** SIGKILL. */
+  /** Sends SIGKILL. */
   kill(): Promise<void>;
 }
 
@@ -53,7 +52,7 @@ export class FaultyCluster {
     return cluster;
   }
 
-  /** Where clients connect: the proxies. */
+  /** The addresses of the proxies. */
   get brokers(): string[] {
     return this.#proxies.map(({ port }) => `127.0.0.1:${port}`);
   }
@@ -62,7 +61,7 @@ export class FaultyCluster {
     return this.#proxies.length;
   }
 
-  /** Connections that have met each fate, all proxies together. */
+  /** The number of connections per fault, across all proxies. */
   get met(): Record<string, number> {
     const met: Record<string, number> = {};
     for (const proxy of this.#proxies)
@@ -74,7 +73,7 @@ export class FaultyCluster {
     for (const proxy of this.#proxies) proxy.plan = plan;
   }
 
-  /** New connections live undisturbed; those that are open are ended, whatever they were meant to meet. */
+  /** Stops injecting faults, and closes all open connections because they may have a fault scheduled. */
   behave(): void {
     for (const proxy of this.#proxies) {
       proxy.plan = QUIET_PLAN;
@@ -82,12 +81,12 @@ export class FaultyCluster {
     }
   }
 
-  /** Ends all connections to one broker. */
+  /** Closes all connections to one broker. */
   cutOne(index: number): void {
     this.#proxies[index % this.#proxies.length]?.cutAll();
   }
 
-  /** SIGKILL, a while down, and up again. */
+  /** Kills the process, waits `downMs` and starts it again. */
   async restart(downMs: number): Promise<void> {
     this.kills += 1;
     await this.#process.kill();

@@ -4,7 +4,7 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 import { after, before, describe, it } from 'node:test';
 import { FlakyProxy, QUIET_PLAN, type FatePlan } from './flaky-proxy.ts';
 
-/** Sends back what it gets. */
+/** An echo server. */
 let echo: Server;
 before(async () => {
   echo = createServer((socket) => {

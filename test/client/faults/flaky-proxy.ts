@@ -1,33 +1,35 @@
-// A TCP proxy before one broker that does to connections what networks do, by a plan drawn from a seed:
-//
+// A TCP proxy for one broker that injects network faults according to a seeded plan.
 //   client == socket ==> [ proxy ] == socket ==> broker
 //
-//   cut         both sides are reset, in the middle of whatever passes
-//   half-close  one side is told that the other has ended; bytes the other way still pass
-//   delay       everything of this connection comes later by some ms, in order
-//   black hole  from now on nothing passes in either direction, and nobody is told (a cable out, a silent firewall)
-//   lost answers   requests pass, answers do not, and nobody is told: what was asked for is done, and who asked cannot know
+//   cut              resets both sides at an arbitrary point
+//   half-close       closes one direction and keeps the other open
+//   delay            delays all bytes of the connection, in order
+//   black hole       silently stops forwarding in both directions, like a pulled cable
+//   lost responses   forwards requests but silently drops responses
 //
-// Each connection draws its own fate when it is made; and the proxy can be told to let all that are open meet one. The bytes are not looked at.
+// Each new connection draws a fault at random. A fault can also be injected into all open connections. The
+// proxy does not inspect the bytes.
 //
-// Must stay true: no byte is changed, reordered or made up within a connection; a stopped proxy holds no socket.
+// Invariants:
+// - Bytes are never changed, reordered or invented within a connection.
+// - A closed proxy holds no sockets.
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 
 export type Fate = 'none' | 'cut' | 'half-close' | 'delay' | 'black hole' | 'lost answers';
 
-/** How often each fate befalls a connection, as shares of 1; the rest live undisturbed. */
+/** The probability of each fault per connection, from 0 to 1. The remaining connections have no fault. */
 export interface FatePlan {
   readonly cut: number;
   readonly halfClose: number;
   readonly delay: number;
   readonly blackHole: number;
   readonly lostAnswers: number;
-  /** A fate comes after a time between these, in ms from the connection's start. */
+  /** The range of the time from connecting until the fault, in ms. */
   readonly afterMs: readonly [min: number, max: number];
-  /** How late what is delayed comes, in ms. */
+  /** The range of the injected delay, in ms. */
   readonly delayMs: readonly [min: number, max: number];
-  /** How long a black hole lasts, and answers are lost, before the connection is cut, in ms. */
+  /** The range of the time that a black hole or response loss lasts before the connection is reset, in ms. */
   readonly blackHoleMs: readonly [min: number, max: number];
 }
 
@@ -51,12 +53,12 @@ export const QUIET_PLAN: FatePlan = {
   lostAnswers: 0,
 };
 
-/** How much one direction may hold back, in bytes, before its source is not read any further. */
+/** The number of delayed bytes per direction above which the proxy stops reading. */
 const MAX_HELD_BYTES = 1024 * 1024;
 
 export class FlakyProxy {
   readonly port: number;
-  /** How many connections have met each fate. */
+  /** The number of connections per fault. */
   readonly met: Record<Fate, number> = {
     none: 0,
     cut: 0,
@@ -65,10 +67,10 @@ export class FlakyProxy {
     'black hole': 0,
     'lost answers': 0,
   };
-  /** Where new connections go. */
+  /** The target of new connections. */
   target: { readonly host: string; readonly port: number };
   plan: FatePlan;
-  /** Called when a connection meets its fate. */
+  /** Called when a fault is injected. */
   onFate: (fate: Fate) => void = () => {};
   readonly #server: Server;
   readonly #random: SeededRandom;
@@ -107,12 +109,12 @@ export class FlakyProxy {
     return this.#links.size;
   }
 
-  /** Ends every connection that is open. */
+  /** Resets all open connections. */
   cutAll(): void {
     for (const link of this.#links) link.cut();
   }
 
-  /** Every connection that is open meets this fate now. */
+  /** Injects the fault into all open connections immediately. */
   befallAll(fate: Fate): void {
     for (const link of this.#links) this.#befall(link, fate);
   }
@@ -168,13 +170,13 @@ export class FlakyProxy {
   }
 }
 
-/** One client's connection and the one behind it. */
+/** A client connection and its upstream connection. */
 class Link {
   readonly #client: Socket;
   readonly #broker: Socket;
   readonly #timers = new Set<NodeJS.Timeout>();
   readonly #forget: () => void;
-  /** Of everything that passes from now on. */
+  /** The delay for all further bytes. */
   delayMs = 0;
   #swallowing = false;
   #answering = true;
@@ -210,7 +212,7 @@ class Link {
     this.#forget();
   }
 
-  /** One side has ended in order, both its ways: so does the other. */
+  /** Propagates a graceful close from one side to the other. */
   #closed(): void {
     if (this.#client.destroyed && this.#broker.destroyed) this.cut();
     else for (const socket of [this.#client, this.#broker]) if (socket.writable) socket.end();
@@ -233,7 +235,7 @@ class Link {
   #pass(from: Socket, to: Socket): void {
     let held = 0;
     let lastDueMs = 0;
-    /** Behind what is held, so that nothing overtakes. */
+    /** Schedules an action after all delayed bytes, to preserve the order. */
     const later = (what: () => void): void => {
       lastDueMs = Math.max(lastDueMs, performance.now() + this.delayMs);
       this.after(Math.max(0, lastDueMs - performance.now()), what);

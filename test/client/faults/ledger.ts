@@ -1,11 +1,13 @@
-// What was acknowledged to producers, and what consumers have seen of it: the figures that must agree in the end.
+// Tracks which records were acknowledged to producers and which were consumed.
 //
-// A record is (producer, sequence); a producer's sequences are sent in order, `sequence % partitions` to each partition. Kept as bits: ten minutes of records
-// take no more memory at the end than at the start, so that what grows is the client's.
+// A record is identified by (producer, sequence). A producer sends its sequences in order, to partition
+// `sequence % partitions`. The ledger uses fixed-size bit sets, so any memory growth during a run comes from
+// the client.
 //
-// Must stay true: a record counts as acknowledged only by its promise, as seen only by a consumer.
+// Invariants: a record is marked acknowledged only when its send promise resolves, and seen only when a
+// consumer receives it.
 
-/** Bytes of a record's value before its padding: producer and sequence. */
+/** The size of the producer and sequence fields at the start of a record value. */
 const HEAD = 8;
 
 export class Ledger {
@@ -14,12 +16,12 @@ export class Ledger {
   readonly #acknowledged: Uint8Array;
   readonly #seen: Uint8Array;
   acknowledged = 0;
-  /** Different records. */
+  /** The number of distinct records seen. */
   seen = 0;
-  /** Records that were seen again. */
+  /** The number of duplicate deliveries. */
   repeated = 0;
 
-  /** @param capacity sequences of one producer */
+  /** @param capacity the maximum number of sequences per producer */
   constructor(producers: number, capacity: number) {
     this.producers = producers;
     this.capacity = capacity;
@@ -36,7 +38,7 @@ export class Ledger {
     else this.repeated += 1;
   }
 
-  /** Acknowledged, and not seen. */
+  /** Returns the records that were acknowledged but not seen. */
   missing(): { readonly producer: number; readonly sequence: number }[] {
     const missing = [];
     for (const [at, byte] of this.#acknowledged.entries()) {
@@ -50,7 +52,7 @@ export class Ledger {
     return missing;
   }
 
-  /** The same acknowledgements, for another look at the records. */
+  /** Returns a copy that has the same acknowledgements and no seen records. */
   withNothingSeen(): Ledger {
     const copy = new Ledger(this.producers, this.capacity);
     copy.#acknowledged.set(this.#acknowledged);
@@ -65,7 +67,7 @@ export class Ledger {
   }
 }
 
-/** True when the bit was not set before. */
+/** Sets a bit and returns true if it was clear. */
 function set(bits: Uint8Array, index: number): boolean {
   const mask = 1 << (index & 7);
   const before = bits[index >> 3] as number;

@@ -1,9 +1,14 @@
-// `npm run test:client-faults -- [--seconds 600] [--seed N] [--kafka]`: producers and a group while everything around them fails. See README.md.
+// `npm run test:client-faults -- [--seconds 600] [--seed N] [--kafka]` runs producers and a consumer group
+// under continuous faults. See README.md.
 //
-//   writers ==> flaky proxies ==> brokers, killed and started again ==> flaky proxies ==> readers, who leave and join
+//   writers ==> flaky proxies ==> brokers (killed and restarted) ==> flaky proxies ==> readers (leaving,
+//   joining)
 //
-// It fails when an acknowledged record is missing from the topic or was not seen by the group, when a producer's records are out of order or
-// doubled in a partition, when nothing moves for too long, and when memory grows.
+// The run fails if:
+// - an acknowledged record is missing from the topic or was not consumed;
+// - the records of a producer are reordered or duplicated within a partition;
+// - progress stalls for too long;
+// - memory use keeps growing.
 import { inspect, parseArgs } from 'node:util';
 import { connect } from '@moldau/client';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
@@ -28,11 +33,11 @@ const { values } = parseArgs({
   },
 });
 
-/** Nothing may stand still for longer, in ms, whatever was done to it. */
+/** The longest allowed stall, regardless of the injected faults. */
 const STALL_LIMIT_MS = 30_000;
-/** Once all is quiet, the group has this long to have seen everything, in ms. */
-/** After so long without progress, in ms, what the members say of themselves is shown with each report. */
+/** After a stall of this length, each report includes the status of the members. */
 const SUSPICIOUS_MS = 5000;
+/** The time that the group has to consume everything after the faults stop. */
 const CATCH_UP_MS = 60_000;
 const PARTITIONS = 6;
 const LOOK_MS = 100;
@@ -98,7 +103,7 @@ await kafka.close();
 await cluster.close();
 process.exit(violations.length === 0 ? 0 : 1);
 
-/** One after the other, drawn from the seed, until the time is over. */
+/** Injects seeded faults one at a time until the run ends. */
 async function misfortunes(): Promise<void> {
   const random = new SeededRandom(seed);
   cluster.misbehave();

@@ -1,8 +1,8 @@
-// Whether memory stays flat: the heap after a full collection, sampled over a run, early against late.
+// Detects memory leaks by comparing early and late heap samples, each taken after a full garbage collection.
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
-/** What may be added from the second quarter of a run to its last, in bytes and as a share of what there was. */
+/** The tolerated growth from the second quarter of a run to the last, in bytes and as a fraction. */
 const TOLERATED_BYTES = 12 * 1024 * 1024;
 const TOLERATED_SHARE = 0.25;
 
@@ -13,13 +13,13 @@ export interface Sample {
 
 let collect: (() => void) | undefined;
 
-/** JavaScript's heap and the memory of its buffers, after a full collection. */
+/** Returns the heap and buffer memory in use after a full garbage collection. */
 export function memoryInUse(): number {
   if (collect === undefined) {
     setFlagsFromString('--expose-gc');
     collect = runInNewContext('gc') as () => void;
   }
-  // Buffers are freed by the collection after the one that found their owners dead.
+  // Buffers are freed only by the collection after the one that found them unreachable.
   collect();
   collect();
   const { heapUsed, external } = process.memoryUsage();
@@ -32,7 +32,10 @@ export interface Trend {
   readonly flat: boolean;
 }
 
-/** Median of the second quarter against that of the last: the first is for warming up. Undefined for fewer than eight samples. */
+/**
+ * Compares the medians of the second and last quarters. The first quarter is warm-up. Returns undefined for
+ * fewer than eight samples.
+ */
 export function memoryTrend(samples: readonly Sample[]): Trend | undefined {
   if (samples.length < 8) return undefined;
   const quarter = Math.floor(samples.length / 4);

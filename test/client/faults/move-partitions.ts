@@ -1,4 +1,4 @@
-// Lets partitions change their leader, those of data and those that groups are coordinated by: each goes to the next broker.
+// Forces leader and coordinator changes by moving each partition to the next broker.
 import type { Kafka } from '@moldau/client';
 import {
   alterPartitionReassignmentsRequest,
@@ -8,7 +8,7 @@ import {
   newReassignableTopic,
 } from '@moldau/protocol/generated/alter-partition-reassignments.ts';
 
-/** @returns how many partitions were moved; fails where a request does */
+/** Returns the number of partitions that were moved. Rejects if a request fails. */
 export async function movePartitions(kafka: Kafka, topics: readonly string[]): Promise<number> {
   const { cluster } = kafka;
   const known = await cluster.topics(topics, { allowMissing: true });

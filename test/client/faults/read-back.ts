@@ -1,5 +1,5 @@
-// The topic itself, read from its first offset to its last by one consumer without a group, when all is quiet: every acknowledged record once, those of
-// a producer in each partition in the order in which they were sent.
+// Reads the entire topic after the faults have stopped. Checks that each acknowledged record is stored
+// exactly once, and that the records of each producer are in order within each partition.
 import type { Kafka } from '@moldau/client';
 import { recordOf, type Ledger } from './ledger.ts';
 

@@ -1,6 +1,7 @@
-// Members of one group under faults: what they see goes into the ledger. A member leaves now and then, and another joins in its place.
+// The group members of the fault test. They record each consumed record in the ledger, and can be replaced
+// one at a time.
 //
-// Must stay true of what a member sees: within one assignment of a partition, offsets only grow.
+// Invariants: within one assignment of a partition, a member sees only increasing offsets.
 import { KafkaError, type Kafka } from '@moldau/client';
 import { recordOf, type Ledger } from './ledger.ts';
 
@@ -10,7 +11,7 @@ export interface ReaderOptions {
   readonly members: number;
 }
 
-/** How long after a loop that failed the next one begins, in ms. */
+/** The delay before a failed loop is restarted. */
 const AFTER_FAILURE_MS = 200;
 
 export class Readers {
@@ -18,9 +19,9 @@ export class Readers {
   readonly #ledger: Ledger;
   readonly #options: ReaderOptions;
   readonly #members: Member[] = [];
-  /** What must not have happened. */
+  /** The invariant violations found so far. */
   readonly violations: string[] = [];
-  /** Loops that ended with an error, by code: a member has to live through everything but what is fatal. */
+  /** The number of failed loops by error code. A member should survive all non-fatal errors. */
   readonly failed = new Map<string, number>();
   records = 0;
 
@@ -34,7 +35,7 @@ export class Readers {
     for (let i = 0; i < this.#options.members; i++) this.#join();
   }
 
-  /** One member leaves in order, another joins. */
+  /** Adds a new member and closes the oldest one gracefully. */
   async replaceOne(): Promise<void> {
     const leaving = this.#members.shift();
     this.#join();
@@ -45,7 +46,7 @@ export class Readers {
     await Promise.all(this.#members.splice(0).map((member) => member.leave()));
   }
 
-  /** What each member says of itself. */
+  /** Returns the status of each member. */
   status(): unknown[] {
     return this.#members.map((member) => member.status());
   }
@@ -54,7 +55,7 @@ export class Readers {
     this.#members.push(new Member(this.#kafka, this.#options, this));
   }
 
-  /** @returns why this record may not come now */
+  /** Records a consumed value in the ledger. */
   seen(value: Uint8Array | null): void {
     this.records += 1;
     if (value === null) return void this.violations.push('a record without a value');
@@ -73,7 +74,7 @@ class Member {
   readonly #consumer: ReturnType<Member['open']>;
   readonly #leaving = new AbortController();
   readonly #over: Promise<void>;
-  /** Next offset by partition, while it is assigned. */
+  /** The next expected offset of each assigned partition. */
   readonly #next = new Map<number, number>();
 
   constructor(kafka: Kafka, options: ReaderOptions, readers: Readers) {

@@ -1,5 +1,6 @@
-// `node tools/run.mjs test/client/faults/soak.ts [--records 10000000] [--bootstrap host:port]`: that many records are sent and read by one process, and its
-// heap does not grow.
+// Produces and consumes many records in one process and checks that the heap does not grow.
+//
+//   node tools/run.mjs test/client/faults/soak.ts [--records 10000000] [--bootstrap host:port]
 import { parseArgs } from 'node:util';
 import { connect } from '@moldau/client';
 import { runningKafka, startMoldau } from '../clusters.ts';
@@ -9,10 +10,13 @@ const { values } = parseArgs({
   options: { records: { type: 'string', default: '10000000' }, bootstrap: { type: 'string' } },
 });
 const total = Number(values.records);
-/** Records between two looks at memory. */
+/** The number of records between two memory samples. */
 const STEP = Math.max(1, Math.floor(total / 40));
 const VALUE = Buffer.alloc(100, 'x');
-/** Sent and not read: more would measure the broker's disk. */
+/**
+ * The maximum number of records that are sent but not yet read. More would make this a test of the broker's
+ * disk.
+ */
 const MAX_AHEAD = 200_000;
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 

@@ -1,17 +1,20 @@
-// How long nothing happened that should have: the longest time without progress while there was something to do.
+// Measures the longest period without progress while work was pending.
 
 export class StallWatch {
   #progress = -1;
   #sinceMs: number | undefined;
-  /** The longest so far, in ms. */
+  /** The duration of the longest stall. */
   longestMs = 0;
-  /** When the longest ended, in ms. */
+  /** The time at which the longest stall ended. */
   endedAtMs = 0;
 
-  /** How long nothing has happened now, in ms. */
+  /** The duration of the current stall. */
   stalledMs = 0;
 
-  /** @param progress a figure that grows with what is done; @param busy there is something to do */
+  /**
+   * @param progress a counter of completed work
+   * @param busy whether any work is pending
+   */
   look(nowMs: number, progress: number, busy: boolean): void {
     if (!busy || progress !== this.#progress || this.#sinceMs === undefined) this.#sinceMs = nowMs;
     this.#progress = progress;

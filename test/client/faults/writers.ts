@@ -1,31 +1,35 @@
-// Producers under faults: each sends its sequence at a steady pace and enters in the ledger what was acknowledged.
+// The workload of the fault test: producers, group members, partition moves and the final read-back check.
 import { KafkaError, type Kafka } from '@moldau/client';
 import { valueOf, type Ledger } from './ledger.ts';
 
 export interface WriterOptions {
   readonly topic: string;
   readonly partitions: number;
-  /** Records a second, of each producer. */
+  /** Records per second, per producer. */
   readonly rate: number;
   readonly valueBytes: number;
-  /** A failed send is no loss, but should be rare: what producers are told. */
+  /**
+   * The delivery timeout of the producers, in ms. A failed send does not count as data loss, but should be
+   * rare.
+   */
   readonly deliveryTimeout: number;
 }
 
-/** How often a burst is sent, in ms. */
+/** The interval between two bursts. */
 const BURST_MS = 20;
-/** Sends that wait for their answer; beyond, a writer waits for them: it would otherwise only fill the buffer. */
+/** The maximum number of unacknowledged sends per writer. More would only fill the producer buffer. */
 const MAX_WAITING = 5000;
 
+/** Each producer sends its sequence at a steady rate and records acknowledgements in the ledger. */
 export class Writers {
   readonly #kafka: Kafka;
   readonly #ledger: Ledger;
   readonly #options: WriterOptions;
   readonly #stop = new AbortController();
   #running: Promise<unknown> = Promise.resolve();
-  /** Sends that failed, by code. */
+  /** The number of failed sends by error code. */
   readonly failed = new Map<string, number>();
-  /** The first failure of each code. */
+  /** The first error for each code. */
   readonly firstFailures: unknown[] = [];
   sent = 0;
   waiting = 0;
@@ -39,11 +43,11 @@ export class Writers {
   start(): void {
     const writers = Array.from({ length: this.#ledger.producers }, (_, producer) => this.#write(producer));
     this.#running = Promise.all(writers);
-    // Looked at in `stop`.
+    // `stop` reports the rejection.
     this.#running.catch(() => {});
   }
 
-  /** Resolves when all that was sent has been answered. */
+  /** Stops sending and waits until all sends have settled. */
   async stop(): Promise<void> {
     this.#stop.abort();
     await this.#running;

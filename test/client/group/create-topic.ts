@@ -1,4 +1,4 @@
-// Makes a topic through the client's cluster and waits until it is known.
+// Creates a topic and waits until it appears in the metadata.
 import assert from 'node:assert/strict';
 import type { Cluster } from '@moldau/client/cluster/cluster.ts';
 import {

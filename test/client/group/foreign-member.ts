@@ -1,4 +1,5 @@
-// A member of another client library, in a process of its own: what it owns is read from what it prints.
+// Runs a group member from a third-party client in its own process, and parses its assignment from its
+// output.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
@@ -11,18 +12,21 @@ export interface MemberOptions {
   readonly group: string;
   readonly topic: string;
   readonly protocol: 'classic' | 'consumer';
-  /** `default`: what the library takes when it is told nothing. */
+  /** `default` uses the default assignors of the library. */
   readonly assignor: 'cooperative-sticky' | 'range' | 'default';
-  /** Told each record's value; it is committed afterwards. */
+  /** Called with the value of each record before it is committed. */
   readonly saw?: (value: string) => void;
 }
 
-/** ms for a member to end in order: a rebalance that waits for a dead member may be in the way of its last commit. */
+/**
+ * The time allowed for a graceful stop. The final commit may have to wait for a rebalance that waits for a
+ * dead member.
+ */
 const STOP_LIMIT = 12_000;
 
 export class ForeignMember {
   readonly #process: ChildProcess;
-  /** The last lines it printed, for a failed test. */
+  /** The output lines, for failure messages. */
   readonly lines: string[] = [];
   #owned: readonly string[] = [];
 
@@ -45,12 +49,12 @@ export class ForeignMember {
     }
   }
 
-  /** `topic-partition` each. */
+  /** The assigned partitions, as `topic-partition`. */
   get owned(): readonly string[] {
     return this.#owned;
   }
 
-  /** SIGKILL: nobody tells the group. */
+  /** Sends SIGKILL, so the member does not leave the group. */
   async kill(): Promise<void> {
     if (this.#process.exitCode !== null) return;
     const ended = once(this.#process, 'close');
@@ -58,7 +62,7 @@ export class ForeignMember {
     await ended;
   }
 
-  /** As an application that ends in order: it leaves the group. */
+  /** Stops the member gracefully, so it leaves the group. */
   async stop(): Promise<void> {
     if (this.#process.exitCode !== null) return;
     const ended = once(this.#process, 'close');
@@ -69,12 +73,20 @@ export class ForeignMember {
   }
 }
 
-/** Java's members, compiled. @throws MissingTool */
+/**
+ * Compiles the Java member.
+ *
+ * @throws MissingTool
+ */
 export function installJavaMembers(): Promise<JavaPrograms> {
   return JavaPrograms.install('java-groups', join(import.meta.dirname, 'java'));
 }
 
-/** Java's consumer. @throws MissingTool */
+/**
+ * Starts a Java consumer.
+ *
+ * @throws MissingTool
+ */
 export async function javaMember(options: MemberOptions): Promise<ForeignMember> {
   const programs = await installJavaMembers();
   const { brokers, group, topic, protocol, assignor, saw } = options;
@@ -86,7 +98,11 @@ export async function javaMember(options: MemberOptions): Promise<ForeignMember>
   );
 }
 
-/** librdkafka's, by way of kcat. @throws MissingTool */
+/**
+ * Starts a librdkafka consumer through kcat.
+ *
+ * @throws MissingTool
+ */
 export async function librdkafkaMember(options: MemberOptions): Promise<ForeignMember> {
   const kcat = needCommand(['kcat'], 'have a member of librdkafka');
   const { brokers, group, topic, assignor, saw } = options;
@@ -99,8 +115,10 @@ export async function librdkafkaMember(options: MemberOptions): Promise<ForeignM
     'auto.offset.reset': 'earliest',
   };
   const flags = Object.entries(settings).flatMap(([name, value]) => ['-X', `${name}=${value}`]);
-  // % Group g rebalanced (memberid m): assigned: topic [0], topic [3]
-  // % Group g rebalanced: incremental assignment of 2 partition(s) (memberid m, COOPERATIVE rebalance protocol): topic [0], topic [3]
+  // kcat reports assignments in these two forms:
+  //
+  //   % Group g rebalanced (memberid m): assigned: topic [0], topic [3]
+  //   % Group g rebalanced: incremental assignment of 2 partition(s) (memberid m, ...): topic [0], topic [3]
   const format = saw === undefined ? [] : ['-u', '-f', 'SAW %s\\n'];
   const command = [kcat, '-b', brokers.join(','), ...flags, ...format, '-G', group, topic];
   const ownedAfter = (line: string, before: readonly string[]): readonly string[] => {

@@ -1,14 +1,14 @@
-// Who has which partition, as the consumers were told: what tests of groups check against.
+// Tracks partition ownership from the rebalance callbacks of the members.
 //
-// A partition counts as a member's from `assigned` until its `revoke` has resolved or it was told `lost`.
+// A member owns a partition from `assigned` until its `revoke` callback resolves or `lost` is called.
 import type { MembershipHandler, MembershipState } from '@moldau/client/consumer/membership.ts';
 import type { TopicPartition } from '@moldau/client/record.ts';
 
 export class GroupLedger {
   readonly owners = new Map<string, string>();
-  /** Everything in order, for a failed test, and to compare two runs. */
+  /** All events in order, for failure messages and for comparing two runs. */
   readonly story: string[] = [];
-  /** Partitions that two members had at once. */
+  /** The cases in which two members owned the same partition. */
   readonly violations: string[] = [];
   readonly states = new Map<string, MembershipState>();
   readonly #now: () => number;
@@ -17,7 +17,7 @@ export class GroupLedger {
     this.#now = now;
   }
 
-  /** The handler of the member `name`; `giveUp` is what it does while partitions are revoked. */
+  /** Returns the rebalance handler for a member. `onRevoke` runs while its partitions are being revoked. */
   handler(
     name: string,
     giveUp: (partitions: readonly TopicPartition[], deadline: number) => Promise<void> = async () => {},
@@ -49,7 +49,7 @@ export class GroupLedger {
     };
   }
 
-  /** The member `name` is gone: it left, or its process died and nobody waits for it. */
+  /** Removes a member that left the group or crashed. */
   gone(name: string): void {
     for (const [key, owner] of this.owners) if (owner === name) this.owners.delete(key);
     this.states.delete(name);

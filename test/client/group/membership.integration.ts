@@ -1,4 +1,4 @@
-// One or two members of ours on a real cluster: protocols, static members, commits.
+// Tests one or two members against a real cluster: group protocols, static membership and commits.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,7 +12,7 @@ import { createTopic } from './create-topic.ts';
 import { GroupLedger } from './group-ledger.ts';
 
 const LIMIT = 20_000;
-/** KIP-345. */
+/** Static membership (KIP-345) requires JoinGroup v5. */
 const STATIC_MEMBERS = { JoinGroup: 5 };
 
 let under: ClusterUnderTest;
@@ -108,7 +108,7 @@ for (const protocol of ['classic', 'auto'] as const) {
     await until('its partitions', () => ledger.ownedBy('again').length === 2, ledger);
     assert.deepEqual(ledger.ownedBy('again'), before);
     assert.deepEqual(ledger.violations, []);
-    // Without a rebalance: the other was told of nothing.
+    // No rebalance happened, so the other member received no callbacks.
     const told = ledger.story
       .slice(toldBefore)
       .filter((line) => / two (revoke|lost|rebalancing)/u.test(line));
@@ -126,7 +126,8 @@ test('classic: of two with one instance id the first is fenced, and ends with FE
   const twin = options(group, { protocol: 'classic', groupInstanceId: 'twin' });
   const first = start(topic, ledger, 'first', twin);
   await until('all of it', () => ledger.ownedBy('first').length === 4, ledger);
-  // What the first has is the second's as soon as that has joined; the first hears of it with its next heartbeat.
+  // The second member takes over the partitions when it joins. The first learns of that from its next
+  // heartbeat.
   const second = start(topic, ledger, 'second', twin);
   await until('fenced', () => ledger.states.get('first')?.state === 'failed', ledger);
   const state = ledger.states.get('first');

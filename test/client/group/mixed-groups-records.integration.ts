@@ -1,10 +1,9 @@
-// Groups of our consumers with Java's and librdkafka's while a producer writes: members join, leave and are killed, and in the end every record was
-// seen. A record is seen twice only when a member that was killed had seen it and not committed it.
+// Tests groups that mix our consumers with Java and librdkafka consumers while a producer writes 30,000
+// records. Members join, leave and are killed. Every record must be consumed, and only a killed member may
+// cause a duplicate.
 //
-//   30,000 numbered records ──> 7 partitions ──> ours, Java's, librdkafka's ──> who has seen which number
-//
-// `default` is what each library takes when nobody says anything: range and cooperative-sticky (Java), range and roundrobin (librdkafka), cooperative-
-// sticky and range (ours).
+// The `default` case uses the default assignors of each library: range and cooperative-sticky (Java), range
+// and roundrobin (librdkafka), and cooperative-sticky and range (ours).
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -15,13 +14,16 @@ import { javaMember, librdkafkaMember, type ForeignMember, type MemberOptions } 
 
 const RECORDS = 30_000;
 const PARTITIONS = 7;
-/** Records a turn, and ms between two: 10 s for all. */
+/** One burst every BURST_INTERVAL_MS, so producing takes 10 seconds. */
 const AT_ONCE = 300;
 const PAUSE = 100;
 const BETWEEN = 1_500;
-/** ms after the last record was written until all must have been seen: two sessions and rebalances fit in. */
+/**
+ * The time allowed after the last write for consuming everything. It covers two session timeouts and
+ * rebalances.
+ */
 const LIMIT = 25_000;
-/** ms for three Java machines to start beside each other and to join. */
+/** The time allowed for three concurrent JVMs to start and join. */
 const JOIN_LIMIT = 60_000;
 
 let under: ClusterUnderTest;
@@ -36,7 +38,7 @@ class RecordGroup {
   readonly topic: string;
   readonly options: MemberOptions;
   readonly #kafka: Kafka;
-  /** The members that have seen a number, in order. */
+  /** The members that consumed each record, in order. */
   readonly #seen: string[][] = Array.from({ length: RECORDS }, () => []);
   readonly #readers = new Set<string>();
   readonly #killed = new Set<string>();
@@ -54,7 +56,7 @@ class RecordGroup {
   async create(): Promise<void> {
     const { topics } = this.#kafka.admin;
     await topics.create({ topic: this.topic, partitions: PARTITIONS });
-    // Waits until the brokers know it: kcat ends when it is told that a topic is missing.
+    // Wait for the metadata to propagate, because kcat exits if the topic is unknown.
     await topics.describe(this.topic);
   }
 
@@ -73,7 +75,7 @@ class RecordGroup {
     await producer.close();
   }
 
-  /** One of ours, over a client of its own, which can be killed. */
+  /** Adds one of our consumers, with its own client so that it can be killed. */
   join(name: string): void {
     const client = new AbortController();
     const kafka = connect({ brokers: under.brokers, clientId: name, signal: client.signal });
@@ -124,7 +126,7 @@ class RecordGroup {
     this.#theirs.delete(name);
   }
 
-  /** Until each of theirs has partitions. */
+  /** Waits until every third-party member has an assignment. */
   async theirsJoined(): Promise<void> {
     const end = performance.now() + JOIN_LIMIT;
     const joined = (): boolean => [...this.#theirs.values()].every(({ owned }) => owned.length > 0);
@@ -132,7 +134,7 @@ class RecordGroup {
     assert.ok(joined(), `not all have joined; ${this.#said()}`);
   }
 
-  /** Until each of them has seen something. */
+  /** Waits until each named member has consumed a record. */
   async seenBy(...names: readonly string[]): Promise<void> {
     const end = performance.now() + LIMIT;
     while (performance.now() < end && !names.every((name) => this.#readers.has(name))) await sleep(50);
@@ -161,7 +163,7 @@ class RecordGroup {
     await this.#kafka.close();
   }
 
-  /** By the other libraries, of themselves. */
+  /** Returns the recent output of the third-party members. */
   #said(): string {
     return [...this.#theirs].map(([name, { lines }]) => `${name}: ${lines.slice(-8).join(' | ')}`).join('\n');
   }

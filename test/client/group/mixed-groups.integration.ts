@@ -1,5 +1,5 @@
-// Groups of our members together with Java's and librdkafka's, which lead or are led: all partitions have one owner each whenever the group
-// has come to rest, the shares are even, and members come and go.
+// Tests groups that mix our members with Java and librdkafka members, with either side as group leader. After
+// every join or leave, each partition must have one owner and the assignment must be balanced.
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -13,7 +13,7 @@ import { javaMember, librdkafkaMember, type ForeignMember, type MemberOptions } 
 import { GroupLedger } from './group-ledger.ts';
 
 const PARTITIONS = 7;
-/** ms for a group to come to rest: a Java machine has to start within it, and a rebalance may wait for a session to end. */
+/** The time allowed for a group to stabilize. It covers a JVM startup and a session timeout. */
 const LIMIT = 60_000;
 
 let under: ClusterUnderTest;
@@ -60,7 +60,7 @@ class MixedGroup {
     this.#ours.delete(name);
   }
 
-  /** Waits until every partition has one owner and nobody has two more than another. */
+  /** Waits until each partition has one owner and the assignment sizes differ by at most one. */
   async rest(what: string): Promise<void> {
     const end = performance.now() + LIMIT;
     while (!this.#rests()) {
@@ -99,7 +99,7 @@ class MixedGroup {
 
 const THEIRS = { java: javaMember, librdkafka: librdkafkaMember };
 
-// Each waits most of the time: for a virtual machine, for sessions, for heartbeats.
+// Run the tests concurrently, because they mostly wait for JVMs, sessions and heartbeats.
 describe('groups of several libraries', { concurrency: 4 }, () => {
   for (const [library, start] of Object.entries(THEIRS)) {
     for (const assignor of ['cooperative-sticky', 'range'] as const) {

@@ -1,7 +1,8 @@
-// Groups of our members on our broker in a simulated world: members join, leave, die and are cut off at random, topics change, and what the
-// application does with a revocation takes its time. At no moment do two members have one partition, and in the end each has an owner.
+// Tests group membership on a simulated cluster. Members randomly join, leave, crash, lose connectivity and
+// change subscriptions, and revocation callbacks are slow. No partition may ever have two owners, and each
+// must have one at the end.
 //
-//   GROUP_SEEDS=1000 node --test test/client/group/simulated-groups.test.ts     more worlds
+//   GROUP_SEEDS=1000 node --test test/client/group/simulated-groups.test.ts     runs more seeds
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { BROKER_HOST, simulate, type SimulatedCluster } from '@moldau/broker/testing/simulated-cluster.ts';
@@ -17,7 +18,7 @@ import { GroupLedger } from './group-ledger.ts';
 const TOPICS = ['apples', 'pears', 'plums'];
 const PARTITIONS = 5;
 const SESSION = 6_000;
-/** ms after which a group must have come to rest. */
+/** The time within which a group must stabilize. */
 const REST = 60_000;
 
 const OPTIONS: GroupOptions = {
@@ -80,7 +81,7 @@ class GroupWorld {
     this.#members.push({ name, clock, cluster, membership });
   }
 
-  /** Processing ends after a while, and what is done is committed. */
+  /** Simulates finishing the processing and committing. */
   async #giveUp(membership: Membership, partitions: readonly TopicPartition[]): Promise<void> {
     if (this.#random.integer(2) === 0) await this.#world.sleep(this.#random.integer(3_000));
     await this.commit(membership, partitions);
@@ -90,7 +91,7 @@ class GroupWorld {
     try {
       await membership.commit(partitions.map((partition) => ({ ...partition, offset: 1, leaderEpoch: -1 })));
     } catch {
-      // Not its own any more: that is for the ledger to judge.
+      // The member may no longer own the partitions. The ledger checks ownership.
     }
   }
 
@@ -119,7 +120,7 @@ class GroupWorld {
 
   async leave(member: SimulatedMember): Promise<void> {
     this.#members.splice(this.#members.indexOf(member), 1);
-    // As a consumer does: it stops, then leaves.
+    // Like a consumer, stop processing first and then leave.
     this.ledger.gone(member.name);
     await member.membership.leave();
     await member.cluster.close();

@@ -1,4 +1,4 @@
-// What every other file of the suite stands on: the cluster answers, on all its addresses, and names are new.
+// Tests the cluster fixture that the rest of the suite depends on.
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { test } from 'node:test';

@@ -1,4 +1,4 @@
-// The jars of a released Kafka, fetched by Maven into a folder of the cache, once for each version.
+// Downloads the jars of a Kafka release with Maven and caches them per version.
 import { join } from 'node:path';
 import type { KafkaInstallation } from '../../interop/adopt/kafka-process.ts';
 import { cacheFolder, installOnce } from '../../interop/cache-folder.ts';
@@ -8,7 +8,7 @@ import type { KafkaRelease } from './release.ts';
 
 const LIMIT_MS = 300_000;
 
-/** @throws MissingTool without Java or Maven; Error, with what Maven said, when it cannot be fetched */
+/** @throws MissingTool if Java or Maven is missing, or Error if the download fails */
 export async function installRelease({
   version,
   artifact,

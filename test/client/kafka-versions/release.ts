@@ -1,26 +1,26 @@
-// A released Kafka by its version: where it comes from, and how it keeps its metadata.
+// Maps a Kafka version to its Maven artifact and metadata mode.
 //
-//   2.1 to 2.3   kafka_2.12   ZooKeeper, a newer one than it came with
-//   2.4 to 2.7   kafka_2.13   likewise
-//   2.8 to 3.2   kafka_2.13   ZooKeeper (KRaft is a preview in 2.8, and without much of the admin's APIs until 3.3)
+//   2.1 to 2.3   kafka_2.12   ZooKeeper, in a newer version than the bundled one
+//   2.4 to 2.7   kafka_2.13   ZooKeeper, in a newer version than the bundled one
+//   2.8 to 3.2   kafka_2.13   ZooKeeper (KRaft is a preview and lacks many admin APIs before 3.3)
 //   from 3.3     kafka_2.13   KRaft
 
 export interface KafkaRelease {
   readonly version: string;
-  /** In Maven's group `org.apache.kafka`. */
+  /** The artifact ID in the Maven group `org.apache.kafka`. */
   readonly artifact: string;
   readonly metadata: 'kraft' | 'zookeeper';
-  /** The ZooKeeper that came with it does not run on the Javas of today. */
+  /** Whether the bundled ZooKeeper is too old for current Java versions. */
   readonly needsNewerZookeeper: boolean;
 }
 
-/** The oldest that the client speaks with. */
+/** The oldest version that the client supports. */
 const OLDEST = [2, 1] as const;
 const FIRST_WITH_SCALA_2_13 = [2, 4] as const;
 const FIRST_WITH_USABLE_ZOOKEEPER = [2, 8] as const;
 const FIRST_WITH_KRAFT = [3, 3] as const;
 
-/** @throws Error when this is not a version, or of a Kafka that the client does not speak with */
+/** @throws Error if the version is malformed or unsupported */
 export function kafkaRelease(version: string): KafkaRelease {
   const [, major, minor] = /^(\d+)\.(\d+)\.\d+$/.exec(version) ?? [];
   if (major === undefined || minor === undefined)

@@ -1,4 +1,4 @@
-// One node of a Kafka that keeps its metadata in ZooKeeper, and that ZooKeeper: two processes on free ports, over a folder.
+// Runs a single-node Kafka and its ZooKeeper as two processes on free ports.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { JavaServer } from '../../interop/adopt/java-server.ts';
@@ -17,7 +17,7 @@ export class ZookeeperKafka {
     this.#servers = servers;
   }
 
-  /** @param further settings of the broker as `key=value`, over those of this suite */
+  /** @param overrides broker configs as `key=value`, which override the defaults of this suite */
   static async start(
     { java, classPath }: KafkaInstallation,
     folder: string,

@@ -1,4 +1,5 @@
-// `compression` of what is sent within a transaction, over a client whose producers have one compression each.
+// Tests the per-send `compression` option in transactions. The underlying client fixes the compression per
+// producer.
 
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
@@ -26,7 +27,7 @@ describe('compression within transactions', { timeout: 120_000 }, () => {
     await cluster.close();
   });
 
-  /** Of its one partition, in bytes. */
+  /** Returns the size of the only partition of the topic, in bytes. */
   async function sizeOf(topic: string): Promise<number> {
     const described = await client.admin.logDirs.describe('all', { partitions: [{ topic, partition: 0 }] });
     return Math.max(

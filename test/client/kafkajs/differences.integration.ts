@@ -1,4 +1,4 @@
-// The rows of docs/client/migrating-from-kafkajs.md that say where ours does something else than kafkajs: each holds.
+// Verifies each documented difference from KafkaJS in docs/client/migrating-from-kafkajs.md.
 
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
@@ -82,7 +82,8 @@ describe('where ours differs from kafkajs', { timeout: 120_000 }, () => {
         read.push(message.value!.toString());
       },
     });
-    // Where the end of the other topic was when it was looked for nobody tells: something is sent until something arrives.
+    // The test cannot observe when the consumer resolves the end offset of the second topic, so keep sending
+    // until a message arrives.
     let next = 2;
     while (!read.includes('early 1') || !read.some((value) => value.startsWith('late'))) {
       await sent(late, [`late ${next++}`]);

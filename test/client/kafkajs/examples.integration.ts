@@ -1,5 +1,5 @@
-// Every example of kafkajs's documentation, written anew, does the same with ours as with kafkajs: the import is all that changes. Where kafkajs is
-// not installed (`npm ci` in bench/clients) the results are only looked at for what must be in them.
+// Runs rewritten versions of all KafkaJS documentation examples with both libraries and compares the results.
+// If KafkaJS is not installed (`npm ci` in bench/clients), only the assertions in the examples apply.
 
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
@@ -27,12 +27,12 @@ const EXAMPLES: Record<string, Record<string, Example>> = {
   administration,
 };
 
-/** What an example cannot do without. */
+/** The API versions that individual examples require. */
 const NEEDS: Readonly<Record<string, Needs>> = {
   'administration: topics': { AlterPartitionReassignments: 0 },
 };
 
-/** Made of what kafkajs answers and ours may not: undefined values are not there. */
+/** Removes undefined values, in which the two libraries may differ. */
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value ?? null));
 
 describe('kafkajs, one import changed', () => {

@@ -1,10 +1,12 @@
-// The time of a whole process, which can be made to leap: the façade takes its timers from Node, and so does the client below it. Sockets go on in real time.
+// Mocks the timers of the entire process so that time can be sped up. The KafkaJS facade and the client both
+// use Node timers. Sockets still run in real time.
 //
-// Must stay true: it is there before any timer of what is tested, and gone after them: a timer is cancelled where it was made.
+// Invariants: this object is created before and disposed after all timers under test, because a mocked timer
+// cannot be cancelled by the real clearTimeout, or vice versa.
 
 import { mock } from 'node:test';
 
-/** ms that pass in one real one while time leaps. */
+/** The simulated milliseconds per real millisecond when fast-forwarding. */
 const SPEED = 25;
 
 export class LeapingProcess implements Disposable {
@@ -19,7 +21,7 @@ export class LeapingProcess implements Disposable {
     this.#steps = setInterval(() => {
       const passed = Math.floor(real() - last);
       last += passed;
-      // Not more at a time: what follows from one timer is to be done before the next.
+      // Advance in small steps, so that the effects of one timer complete before the next fires.
       mock.timers.tick(this.#speed === 1 ? passed : SPEED);
     }, 1);
     mock.timers.enable({ apis: ['setTimeout', 'Date'], now: Date.now() });
@@ -27,7 +29,7 @@ export class LeapingProcess implements Disposable {
     this.#monotonic = mock.method(performance, 'now', () => begun + Date.now() - first);
   }
 
-  /** From now on. Returns how many ms have passed since. */
+  /** Starts fast-forwarding. Returns a function that gives the milliseconds elapsed since. */
   leap(): () => number {
     this.#speed = SPEED;
     const begun = Date.now();

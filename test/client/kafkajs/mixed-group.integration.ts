@@ -1,6 +1,8 @@
-// A rolling migration: members of kafkajs and ours in one group share its partitions, whoever leads, and nothing is left out when they take over from
-// each other, nor is anything read again because ours had not committed it. kafkajs does read again: it may lose its last commit to a rebalance, and may go
-// on with what it had fetched of a partition that is another's by then.
+// Tests a rolling migration with KafkaJS members and ours in one group, with either as leader. No record may
+// be lost, and ours must not cause duplicates by failing to commit.
+//
+// KafkaJS itself may cause duplicates. It can lose its last commit in a rebalance, and can keep processing
+// fetched records of a revoked partition.
 
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
@@ -16,7 +18,7 @@ const PARTITIONS = 6;
 interface Member {
   readonly scene: Scene;
   readonly consumer: ours.Consumer;
-  /** As it was told by its last GROUP_JOIN. */
+  /** The assignment from the last GROUP_JOIN event. */
   assigned: number[];
 }
 
@@ -37,10 +39,10 @@ describe('a group of kafkajs and ours', () => {
       const scene = sceneOf(libraries[first]!, cluster);
       const topic = await scene.topic(PARTITIONS);
       const groupId = scene.uniqueName('mixed');
-      /** Who read each record first, and what was read again. */
+      /** The library that first consumed each record. */
       const read = new Map<string, Library>();
       const again: { readonly partition: number; readonly offset: number }[] = [];
-      /** By ours: the next offset, by partition. */
+      /** The next offset that our members committed, by partition. */
       const committed = new Map<number, number>();
       const members: Member[] = [];
       const join = async (library: Library): Promise<void> => {
@@ -67,7 +69,7 @@ describe('a group of kafkajs and ours', () => {
         });
       };
       const shared = async (): Promise<void> => {
-        // What members were told last may be of two generations: then partitions are there twice.
+        // The assignments may be from different generations, in which case they overlap.
         const each = PARTITIONS / members.length;
         const isShared = (): boolean =>
           members.every(({ assigned }) => assigned.length === each) &&
@@ -91,7 +93,7 @@ describe('a group of kafkajs and ours', () => {
       await join(libraries[second]!);
       await shared();
       await send();
-      // The one who led goes.
+      // The group leader leaves.
       await members.shift()!.consumer.disconnect();
       await shared();
       await send();

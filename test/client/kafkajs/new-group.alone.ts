@@ -1,4 +1,5 @@
-// A group that reads what comes from now on, and has processed nothing yet: what it has not processed comes again, whoever is there by then.
+// Tests that a new group that starts at the log end commits its start position, so that the next member
+// receives any unprocessed message.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -8,7 +9,10 @@ import { startBroker } from '@moldau/testing';
 
 import { eventually } from '../admin/eventually.ts';
 
-/** `first` has a consumer of a new group; then a message is there, and the next consumer of the group has to get it. */
+/**
+ * Runs `first` with the first consumer of a new group, then checks that the next consumer receives the
+ * message.
+ */
 async function comesTo(
   first: (consumer: Consumer, begun: () => Promise<void>, send: () => Promise<void>) => Promise<void>,
 ): Promise<void> {

@@ -1,5 +1,5 @@
-// kafkajs's API while brokers are away, or where the address that they give their clients does not work: every call ends in the time in which kafkajs gives
-// up, and says what is in the way.
+// Tests the KafkaJS API when brokers are down or advertise an unreachable address. Every call must fail as
+// quickly as in KafkaJS, with a message that names the cause.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -9,7 +9,7 @@ import { startBroker, type TestBroker } from '@moldau/testing';
 
 import { LeapingProcess } from './leaping-process.ts';
 
-/** ms: six tries to connect with their pauses, and one more that was under way. */
+/** The time for six connection attempts with their backoffs, plus one that was in flight. */
 const GIVEN_UP = 18_000;
 const WHO = /kafka-in-docker\.invalid:9092.*The cluster tells its clients .*advertised\.listeners/;
 
@@ -110,7 +110,7 @@ test('disconnect without brokers ends in time, and a send that was not stored fa
   );
   const passed = time.leap();
   await Promise.allSettled([producer.disconnect(), consumer.disconnect(), admin.disconnect()]);
-  // Container platforms end a process after ten seconds.
+  // Container platforms kill a process ten seconds after asking it to stop.
   assert.ok(passed() < 10_000, `${passed()} ms`);
   for (const error of await Promise.all(sent)) assert.match(error.message, /closed/);
 });

@@ -1,7 +1,9 @@
-// What an example gets: the library, which may be kafkajs or ours, a cluster, and names of its own.
+// The fixture of a KafkaJS example: the library (KafkaJS or ours), a cluster, and unique names.
 //
-// Must stay true: an example knows the library only as `lib`, as an application knows it by its one import; what it returns does not depend on names, times
-// or the order of partitions, so that the two libraries can be compared.
+// Invariants:
+// - An example accesses the library only through `lib`.
+// - The result of an example does not depend on names, timing or partition order, so that the two libraries
+//   can be compared.
 
 import { createRequire } from 'node:module';
 
@@ -11,13 +13,13 @@ export type Library = typeof Kafkajs;
 
 export interface Scene {
   readonly lib: Library;
-  /** As an application makes it, with quiet logs. */
+  /** A client with logging disabled. */
   readonly kafka: Kafkajs.Kafka;
   readonly brokers: string[];
   readonly uniqueName: (prefix: string) => string;
-  /** Makes a topic with a name of its own. */
+  /** Creates a uniquely named topic. */
   readonly topic: (partitions?: number) => Promise<string>;
-  /** Disconnects whatever the example has left connected. */
+  /** Disconnects all clients that the example created. */
   close(): Promise<void>;
 }
 
@@ -56,7 +58,7 @@ export function sceneOf(
   };
 }
 
-/** kafkajs itself, where the benchmarks of clients have installed it; else undefined. */
+/** Returns the real KafkaJS if the client benchmarks have installed it, otherwise undefined. */
 export function realKafkajs(): Library | undefined {
   process.env['KAFKAJS_NO_PARTITIONER_WARNING'] = '1';
   try {
@@ -68,7 +70,7 @@ export function realKafkajs(): Library | undefined {
   }
 }
 
-/** Resolves with the texts of the values when `count` messages were read. */
+/** Reads `count` messages from the start of the topic, sorted by partition and offset. */
 export async function readAll(
   { kafka, uniqueName }: Scene,
   topic: string,

@@ -1,4 +1,4 @@
-// The program that our types are checked with is one that kafkajs's own types take: else it would prove nothing.
+// Checks that typed-program.ts, which tests our types, also compiles against the real KafkaJS types.
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -14,7 +14,7 @@ const here = fileURLToPath(new URL('.', import.meta.url));
 const root = join(here, '../../..');
 
 it('compiles against kafkajs', { skip: realKafkajs() === undefined, timeout: 120_000 }, async () => {
-  // Beside kafkajs, so that its name is found there.
+  // Compile next to kafkajs, so that the import resolves to it.
   const folder = await mkdtemp(join(root, 'bench/clients/node_modules/.typed-program-'));
   try {
     const program = await readFile(join(here, 'typed-program.ts'), 'utf8');

@@ -1,5 +1,5 @@
-// A TypeScript program as kafkajs's users write it: it names the types they import, and compiles against kafkajs's types as against ours. It is type-checked
-// with everything else; `typed-program.alone.ts` compiles it against kafkajs too.
+// A typical KafkaJS application in TypeScript, which must compile against both our types and those of
+// KafkaJS. The normal type check covers ours, and `typed-program.alone.ts` covers KafkaJS.
 
 import {
   CompressionTypes,

@@ -1,4 +1,4 @@
-// A script that sends, disconnects and ends, as many written for kafkajs do: `send` is not awaited, and its message is stored.
+// Many KafkaJS scripts call `send` without awaiting it and then disconnect. The message must still be stored.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

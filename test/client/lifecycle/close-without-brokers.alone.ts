@@ -1,5 +1,5 @@
-// `kafka.close()` when all brokers are gone: what can be done no more is given up, and told, before a container platform ends the process (ten seconds after
-// SIGTERM).
+// Tests `kafka.close()` when all brokers are down. It must finish and report unfinished work within the ten
+// seconds that container platforms allow after SIGTERM.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -11,7 +11,7 @@ import { LeapingClock } from '../leaping-clock.ts';
 
 const GRACE = 10_000;
 
-/** Closes a client whose brokers vanished while `work` was going on. What `close` rejected with. */
+/** Starts `work`, stops the broker and closes the client. Returns the error of `close`, if any. */
 async function closed(work: (kafka: Kafka) => Promise<unknown>): Promise<KafkaError | undefined> {
   await using broker = await startBroker({ topics: { orders: 1, copies: 1 } });
   const clock = new LeapingClock();

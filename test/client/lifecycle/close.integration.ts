@@ -1,4 +1,4 @@
-// `kafka.close()` in the middle of work: nothing is lost, nothing is passed over, and nothing more is handed out.
+// Tests that `kafka.close()` during processing loses and skips no records, and stops delivering new ones.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -74,6 +74,6 @@ test('a loop gets nothing more once its consumer is closing', async () => {
   }
   await closing;
   assert.deepEqual(seen, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
-  // Whether the record in hand has been processed was not known when the consumer left.
+  // The current record was not yet marked as processed when the consumer closed.
   assert.equal(await committed(topic, group), 9);
 });

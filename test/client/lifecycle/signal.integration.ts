@@ -1,4 +1,4 @@
-// The signal that `connect` takes ends the client in good order.
+// Tests graceful shutdown through the `signal` option of `connect`.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,4 +1,5 @@
-// A program that a bundler puts into one file, which then runs far from any node_modules: broker, client and kafkajs's API in it, large values in all codecs.
+// A program that is bundled into one file and run without node_modules. It uses the broker, the client and
+// the KafkaJS API, with large values in every codec.
 import assert from 'node:assert/strict';
 import { connect, string, topic } from '@moldau/client';
 import kafkajs from '@moldau/kafkajs';
@@ -8,7 +9,7 @@ const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const;
 const orders = topic('orders', { key: string(), value: string() });
 const value = 'moldau '.repeat(5000);
 
-/** CommonJS has no await outside of functions. */
+/** CommonJS has no top-level await. */
 async function main(): Promise<void> {
   const broker = await startBroker({ topics: { orders: 1 } });
   const kafka = connect({ brokers: broker.brokers });

@@ -1,4 +1,5 @@
-// A program of somebody who has installed the packages: it is type-checked and run in an empty project, and here as well, on the sources.
+// A program that uses the installed packages. It is type-checked and run in an empty project, and also
+// type-checked against the sources.
 import { connect, string, topic } from '@moldau/client';
 import { startBroker } from '@moldau/testing';
 

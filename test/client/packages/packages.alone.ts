@@ -1,5 +1,6 @@
-// The packages as somebody gets them: built, packed, installed into an empty project, type-checked against and run, on stock Node, and put into one file by
-// the bundlers. Our own packages come from their tarballs alone; what others wrote comes from npm's cache, or from where npm gets it.
+// Tests the packages as users receive them. They are built, packed and installed into an empty project, and
+// then type-checked, run on plain Node and bundled. Our packages come only from their tarballs, and
+// dependencies come from npm.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import {
@@ -40,7 +41,7 @@ before(async () => {
   mkdirSync(project);
   writeFileSync(join(project, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
   await install(...tarballs);
-  // What is installed afterwards must leave the packages as they are.
+  // A later install must not modify the packages.
   await install(...BUNDLER);
 });
 
@@ -65,7 +66,7 @@ async function packagesNamedBy(files: readonly string[], folder: string): Promis
   );
 }
 
-// Each is a process of its own, and all that they share was installed before.
+// Each test runs its own process on the shared installation, so they can run concurrently.
 void describe('the packages', { concurrency: 4 }, () => {
   void test('a program in JavaScript runs', async () => {
     const program = readFileSync(join(import.meta.dirname, 'installed-program.ts'), 'utf8');
@@ -106,7 +107,7 @@ void describe('the packages', { concurrency: 4 }, () => {
       files,
     };
     writeFileSync(join(project, 'tsconfig.json'), JSON.stringify(settings));
-    // Without skipLibCheck: the types that are published must hold by themselves.
+    // Omit skipLibCheck, so that the published types are checked too.
     await runCommand(join(root, 'node_modules', '.bin', 'tsc'), ['-p', project], { deadlineMs: LIMIT_MS });
   });
 
@@ -184,7 +185,10 @@ void describe('the packages', { concurrency: 4 }, () => {
   });
 });
 
-/** Bundles `bundled-program.ts`, and runs that from an empty folder; on a Node that is too old it says so. */
+/**
+ * Bundles `bundled-program.ts` and runs it from an empty directory. Also checks the error on an unsupported
+ * Node version.
+ */
 async function runsAlone(
   name: string,
   bundle: (program: string, bundled: string) => Promise<string>,
@@ -208,7 +212,7 @@ interface Background {
   readonly said: () => string;
 }
 
-/** Runs until the test ends; has begun when it has told an address. */
+/** Starts a process that runs until the test ends. Resolves once it prints an address. */
 async function background(t: TestContext, command: string, args: readonly string[]): Promise<Background> {
   const child = spawn(command, args, { cwd: project, stdio: ['ignore', 'pipe', 'pipe'] });
   t.after(() => child.kill());

@@ -1,4 +1,5 @@
-// Connections are cut again and again while records are sent: every record is stored once, in its partition's order, and the memory comes back.
+// Disconnects the producer repeatedly while it sends. Each record must be stored once and in order, and all
+// buffer memory must be released.
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
 import { openCluster } from '@moldau/client/cluster/open-cluster.ts';
@@ -9,7 +10,7 @@ import { createTopic, storedRecords } from './stored-records.ts';
 
 const RECORDS = 20_000;
 const PARTITIONS = 3;
-/** Records between two cuts. */
+/** The number of records between two disconnects. */
 const CUT_EVERY = 1500;
 
 let under: ClusterUnderTest;

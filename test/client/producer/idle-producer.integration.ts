@@ -1,4 +1,4 @@
-// A producer that has not sent for a while goes on where it was: brokers remember its numbers for days.
+// Tests that an idle producer continues its sequence numbers, which brokers retain for days.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -10,7 +10,7 @@ import type { Timer } from '@moldau/runtime';
 
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 
-/** Minutes pass in no time: timers of a minute or more run after some ms. */
+/** Fires timers of a minute or more after 50 ms. */
 class HastyClock extends NodeClock {
   override setTimer(delayMs: number, callback: () => void): Timer {
     return super.setTimer(delayMs >= 60_000 ? 50 : delayMs, callback);

@@ -1,4 +1,4 @@
-// The partitions of keys equal those of Kafka's own Java client, live, for 100,000 random keys.
+// Compares our partitioner with that of the Java client on 100,000 random keys.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';

@@ -1,5 +1,5 @@
-// Records that are sent to a topic the moment it was made. Its leaders refuse some of the first requests and take the next: whatever is stored first would be
-// taken for the beginning.
+// Tests producing to a topic immediately after creating it. Its leaders may reject the first requests and
+// accept later ones, and a broker treats the first batch that it stores as the start of the sequence.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -34,7 +34,7 @@ test('a burst into a topic that was just made is stored once and in order', asyn
       producer.send(topic, { value: String(index).padEnd(300), partition: index % PARTITIONS }),
     );
     const stored = await Promise.all(sent);
-    // Offsets without gaps or repetitions, in the order of sending.
+    // The offsets have no gaps or duplicates, and follow the send order.
     assert.deepEqual(
       stored.map(({ offset }) => offset),
       stored.map((_, index) => Math.floor(index / PARTITIONS)),

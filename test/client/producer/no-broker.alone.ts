@@ -1,4 +1,4 @@
-// What a producer does while no broker answers, as far as its waits have an end.
+// Tests that the waits of a producer are bounded when no broker responds.
 
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
@@ -29,7 +29,7 @@ test('a record for a partition that is not known waits for maxBlock, no longer',
   await assert.rejects(producer.send('orders', { partition: 7, value: 'beyond' }), { code: 'TIMED_OUT' });
   const waited = clock.monotonic() - begun;
   assert.ok(waited >= MAX_BLOCK && waited < DELIVERY_TIMEOUT, `${waited} ms`);
-  // Nor do those behind it.
+  // Later records also time out.
   await assert.rejects(producer.send('orders', { value: 'behind' }), { code: 'TIMED_OUT' });
 });
 
@@ -52,7 +52,7 @@ test('sendMany ends when its signal is aborted, whatever it waits for', async ()
   await broker.stop();
   const records = (count: number): { value: string }[] =>
     Array.from({ length: count }, () => ({ value: 'x'.repeat(1_000) }));
-  // The first waits for answers, the second for memory.
+  // The first call waits for responses, and the second for buffer memory.
   for (const count of [10, 1_000]) {
     await assert.rejects(producer.sendMany('orders', records(count), { signal: AbortSignal.timeout(100) }), {
       code: 'ABORTED',

@@ -1,4 +1,4 @@
-// The producer against a real cluster: what it says was stored is stored, as it was given, where it says.
+// Tests against a real cluster that acknowledged records are stored unchanged at the reported offsets.
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -140,7 +140,7 @@ describe('send', () => {
       await using producer = createProducer(cluster, { acks: 0 });
       assert.equal((await producer.send(name, { value: 'zero' })).offset, -1);
     }
-    // Nobody tells when the second is stored.
+    // With acks=0 there is no acknowledgement, so poll.
     await eventually(async () => {
       const stored = await storedRecords(cluster, name, 0);
       assert.deepEqual(

@@ -1,4 +1,4 @@
-// What a partition holds, read with plain Fetch requests: the tests of the producer depend on no consumer.
+// Reads a partition with plain Fetch requests, so that the producer tests do not depend on the consumer.
 import assert from 'node:assert/strict';
 import type { OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
 import {
@@ -29,11 +29,11 @@ export interface ReadBack {
   readonly key: string | null;
   readonly value: string | null;
   readonly headers: readonly RecordHeader[];
-  /** Of its batch. */
+  /** The codec ID of the batch. */
   readonly codec: number;
 }
 
-/** Topics by name, before Fetch version 13 knew ids. */
+/** The last Fetch version that uses topic names. */
 const WITH_NAMES = 12;
 const MAX_BYTES = 8 * 1024 * 1024;
 
@@ -54,7 +54,7 @@ export async function createTopic(
   assert.equal(message.topics[0]?.errorCode, 0, message.topics[0]?.errorMessage ?? '');
 }
 
-/** All records of a partition, in their order. */
+/** Returns all records of a partition in order. */
 export async function storedRecords(
   cluster: OpenCluster,
   topic: string,

@@ -1,4 +1,4 @@
-// A run whose position is moved while handlers are in work, and one that is closed by a handler: what is committed is what the user asked for.
+// Tests what `run` commits after a seek while handlers are running, and when a handler closes the consumer.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -22,7 +22,7 @@ after(async () => {
   await under.close();
 });
 
-/** A topic of one partition with these values, and a group that has not read it. */
+/** Creates a single-partition topic with these values, and a new group name. */
 async function scene(values: readonly string[]): Promise<{ readonly topic: string; readonly group: string }> {
   const topic = under.uniqueName('moved-topic');
   await kafka.admin.topics.create({ topic, partitions: 1 });
@@ -63,7 +63,7 @@ test('a seek back while a handler is in work: the replay is not committed before
   consumer.seek({ topic, partition: 0 }, 0);
   assert.ok(signal.reason instanceof KafkaError);
   assert.equal(signal.reason.code, 'POSITION_MOVED');
-  // The replay waits in its lane for the handler of before the seek.
+  // The replay is queued until the handler from before the seek finishes.
   await sleep(300);
   assert.deepEqual(called, ['a', 'b', 'c']);
   letC.resolve();
@@ -91,7 +91,7 @@ test('a consumer that its handler closes: its record is committed, the others ar
   });
   await consumer.close();
   assert.deepEqual(seen, ['a', 'b', 'end']);
-  // It used to wait for itself for 30 s.
+  // Regression check: close() once waited 30 s for the handler that called it.
   assert.ok(performance.now() - began < 25_000);
   await using next = kafka.consumer({ topics: [topic], group, from: 'earliest' });
   for await (const { value } of next) {

@@ -1,4 +1,4 @@
-// A run that has ended leaves the consumer as if only what was processed had been taken: another run, or a loop, goes on behind it.
+// Tests that after `run` ends, the next run or loop resumes at the first unprocessed record.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';

@@ -1,4 +1,4 @@
-// `run` on a real cluster: retries, dead letters, and what is committed when it stops.
+// Tests `run` on a real cluster: retries, dead letters and the commit on stop.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -163,7 +163,7 @@ test('a handler that never ends keeps its partition, its group and its membershi
   const generation = (): number | undefined => consumer.groupMetadata?.generationId;
   while (handled.length < 5) await sleep(50);
   const before = generation();
-  // Longer than the session.
+  // Wait longer than the session timeout.
   await sleep(7_000);
   assert.equal(generation(), before);
   assert.equal(consumer.assignment.length, 2);

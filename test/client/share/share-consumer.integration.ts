@@ -1,4 +1,4 @@
-// Share groups on Kafka 4.2 or later; a clear refusal by brokers that have none.
+// Tests share groups on Kafka 4.2 or later, and the error on brokers without them.
 
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
@@ -38,8 +38,8 @@ after(async () => {
 type Texts = Topic<string, Uint8Array | null, string>;
 
 /**
- * A topic with values 0 to count - 1, and a group that begins with the first. The setting is made before the topic: a broker that stores
- * records of the topic has heard of the setting as well.
+ * Creates a topic with the values 0 to count - 1, and a group that starts at the earliest offset. The group
+ * config is set first, so any broker that knows the topic also knows the config.
  */
 async function prepared(count: number, partitions = 1): Promise<{ texts: Texts; group: string }> {
   const name = under.uniqueName('share');
@@ -55,7 +55,7 @@ async function prepared(count: number, partitions = 1): Promise<{ texts: Texts; 
   return { texts: topic(name, { key: nullable(bytes()), value: string() }), group };
 }
 
-/** In a batch of its own: brokers hand out whole batches unless they are told not to. */
+/** Sends one record in its own batch, because brokers acquire entire batches by default. */
 async function send(name: string, partition: number, value: string): Promise<void> {
   await producer.send(name, { partition, value });
 }
@@ -101,7 +101,7 @@ describe('share groups', () => {
     assert.equal(results.flatMap(({ offsets }) => offsets).length, 20);
     const described = await admin.groups.describe(group);
     assert.deepEqual([described.type, described.state], ['share', 'Empty']);
-    // Kafka moves the start offset when it takes its next snapshot; the lag says what is done.
+    // Kafka advances the start offset only at its next snapshot, so check the lag instead.
     const offsets = await admin.shareGroups.offsets(group);
     assert.deepEqual(
       offsets.map(({ lag }) => lag),
@@ -170,7 +170,8 @@ describe('share groups', () => {
     const work = async (consumer: typeof a, who: 'a' | 'b'): Promise<void> => {
       for await (const record of consumer) {
         seen.set(record.value, who);
-        // One that is quick to join would do all the work before the other has: each keeps what it has in hand until both have begun.
+        // Each member holds its first record until both have one. Otherwise the first to join could consume
+        // everything.
         begun[who].resolve();
         await Promise.all([begun.a.promise, begun.b.promise]);
         if (seen.size === 40) {

@@ -1,5 +1,5 @@
-// The network of one client process, whose connections a test can cut all at once: requests that were written and not answered may or may not have
-// been done.
+// A network for one client, whose connections a test can all break. The outcome of in-flight requests is then
+// unknown.
 
 import type { Connection, ConnectionHandler, Network } from '@moldau/runtime';
 import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
@@ -7,7 +7,7 @@ import { NodeNetwork } from '@moldau/runtime/node/node-network.ts';
 export class CuttingNetwork implements Network {
   readonly #inner: Network = new NodeNetwork();
   readonly #open = new Set<Connection>();
-  /** Connections that were cut. */
+  /** The number of connections that were broken. */
   cuts = 0;
 
   listen(...args: Parameters<Network['listen']>): ReturnType<Network['listen']> {

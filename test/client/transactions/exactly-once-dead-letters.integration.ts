@@ -1,4 +1,5 @@
-// exactlyOnce with a dead-letter topic: what committed readers see of the output and of the dead letters is the input, each record once, in one of them.
+// Tests that with exactlyOnce and a dead-letter topic, each input record appears exactly once in either the
+// output or the dead letters.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -27,7 +28,7 @@ async function newTopic(partitions: number): Promise<string> {
   return topic;
 }
 
-/** So many committed records. */
+/** Reads `count` committed records. */
 async function read(
   topic: string,
   count: number,

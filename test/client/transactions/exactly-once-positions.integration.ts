@@ -1,4 +1,4 @@
-// The positions of an exactly-once copy are its transactions' business alone, however long it runs.
+// Tests that with exactlyOnce, only transactions commit the consumer offsets.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -9,7 +9,7 @@ import { connect, type Kafka } from '@moldau/client';
 import { clusterUnderTest, type ClusterUnderTest } from '../cluster-under-test.ts';
 import { skipWithout } from '../skip-without.ts';
 
-/** Offsets with who commits them, so that whoever is no longer a member is refused (KIP-447). */
+/** TxnOffsetCommit v3 identifies the member, so that the coordinator can fence former members (KIP-447). */
 const COMMITS_OF_MEMBERS = { TxnOffsetCommit: 3 };
 
 let under: ClusterUnderTest;
@@ -52,7 +52,7 @@ test("the consumer's automatic commits do not bring back positions that transact
     { transactionalId: under.uniqueName('eo-positions-id'), signal: stop.signal },
     (records) => {
       handled += records.length;
-      // Several intervals behind the commit of this transaction.
+      // Keep running for several auto-commit intervals after this transaction.
       if (handled === 100) setTimeout(() => stop.abort(), 1_500);
     },
   );
@@ -107,7 +107,7 @@ test('behind the markers of aborted transactions that follow the last record, th
     { transactionalId: under.uniqueName('eo-positions-id'), signal: stop.signal },
     () => {},
   );
-  /** Until the group has committed the end of the log. */
+  /** Waits until the group has committed `end`. */
   const reaches = async (end: number): Promise<void> => {
     for (const until = performance.now() + 60_000; performance.now() < until;) {
       const [committed] = consumer.assignment.length === 0 ? [] : await consumer.committed();

@@ -1,5 +1,5 @@
-// A copy from one topic to another, exactly once: two members that share the input, connections that are cut, handlers that throw, and a member that
-// goes away in the middle. What committed readers see of the output is the input, each record once.
+// Tests an exactly-once copy between two topics under disconnects, handler errors and rebalances. A
+// read_committed consumer must see each input record exactly once in the output.
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
@@ -41,7 +41,7 @@ interface Names {
   readonly protocol: 'classic' | 'consumer';
 }
 
-/** One process that copies, over a network of its own. */
+/** One copying client with its own network. */
 class Copier {
   readonly network = new CuttingNetwork();
   readonly stop = new AbortController();
@@ -120,7 +120,7 @@ async function copied(protocol: Names['protocol']): Promise<void> {
     void feeder.send(names.input, { key: `k${i % 97}`, value });
     if (i % 40 === 0) await new Promise((resolve) => setTimeout(resolve, 10));
     if (i % 400 === 399) copiers.at(-1)!.network.cutAll();
-    // A second member comes, the first goes, a third comes: each a rebalance in the middle of transactions.
+    // Members join and leave, causing rebalances in the middle of transactions.
     if (i === 600) copiers.push(new Copier(names, random, under.uniqueName('eo-tx')));
     if (i === 1_200) copiers[0]!.stop.abort();
     if (i === 1_500) copiers.push(new Copier(names, random, under.uniqueName('eo-tx')));
@@ -153,7 +153,7 @@ async function until(holds: () => Promise<boolean>): Promise<void> {
 }
 
 test('exactly once, classic group: cuts, throws and rebalances lose and double nothing', async (t) => {
-  // Offsets with who commits them, so that whoever is no longer a member is refused (KIP-447).
+  // TxnOffsetCommit v3 identifies the member, so that the coordinator can fence former members (KIP-447).
   if (await skipWithout(t, under.brokers, { TxnOffsetCommit: 3 })) return;
   await copied('classic');
 });

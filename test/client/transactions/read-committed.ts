@@ -1,12 +1,12 @@
-// Everything that a topic has for those who read committed records.
+// Reads a topic as a read_committed consumer.
 
 import type { Cluster } from '@moldau/client/cluster/cluster.ts';
 import { createConsumer } from '@moldau/client/consumer/consumer.ts';
 import { createMembership } from '@moldau/client/consumer/group/create-membership.ts';
 
 /**
- * The values of all committed records before the ends of the partitions, as text, sorted. The markers of a transaction that was just ended may
- * still be on their way: what is before them is waited for.
+ * Returns the values of all committed records as sorted strings. Waits for in-flight transaction markers
+ * first.
  */
 export async function readCommitted(cluster: Cluster, topic: string, partitions: number): Promise<string[]> {
   const assign = Array.from({ length: partitions }, (_, partition) => ({ topic, partition, offset: 0 }));
@@ -28,8 +28,9 @@ export async function readCommitted(cluster: Cluster, topic: string, partitions:
 }
 
 /**
- * The end of each, once no transaction is open. The answer to an abort or a commit comes before its markers are written; of markers that are fetched
- * alone, behind the records, `take` says nothing, so reading up to an end from before would wait for ever.
+ * Returns the end offsets once no transaction is open. EndTxn responds before the markers are written, and
+ * `take` does not report a fetch that contains only markers. Reading up to an earlier end offset could
+ * therefore hang.
  */
 async function settledEnds(
   cluster: Cluster,

@@ -1,4 +1,4 @@
-// Transactions on a real cluster: what is committed is read, what is aborted is not, and one producer fences the other.
+// Tests commit, abort and fencing of transactions on a real cluster.
 
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
@@ -35,8 +35,8 @@ async function newTopic(partitions: number): Promise<string> {
 }
 
 /**
- * The group's committed offsets, by partition, are these. A broker that cannot be asked for stable offsets (KIP-447, Kafka 2.5) takes over those of a
- * transaction a moment after its end, together with what the next one has pending by then: there it is waited for, after each transaction.
+ * Asserts the committed offsets of the group, by partition. Brokers before Kafka 2.5 cannot return stable
+ * offsets (KIP-447) and apply transactional offsets slightly late, so poll on those.
  */
 async function assertOffsets(group: string, expected: readonly number[]): Promise<void> {
   const check = async (): Promise<void> => {
@@ -216,7 +216,7 @@ describe('transactions', () => {
   });
 });
 
-/** The same cluster, as if its `transaction.version` were 1. */
+/** Returns a view of the cluster that reports `transaction.version` 1. */
 function withoutTransactions2(real: OpenCluster): OpenCluster {
   return new Proxy(real, {
     get: (target, name) => {

@@ -3,7 +3,10 @@ import { describe, it } from 'node:test';
 import { History } from './history.ts';
 import { parseReport } from './report.ts';
 
-/** Two records of a writer in one partition, two committed and two aborted ones in another; a group and the last reader have seen them. */
+/**
+ * A valid history: two plain records in one partition, and one committed and one aborted transaction in
+ * another. A group and the final reader have read them.
+ */
 const GOOD = [
   'A 1 plain-0 0 w/0',
   'A 2 plain-0 1 w/1',
@@ -29,7 +32,7 @@ function judge(lines: readonly string[]): readonly string[] {
   return history.judge();
 }
 
-/** GOOD with lines changed, and what the checker must say of it: one violation of this kind at least. */
+/** Asserts that the modified history has at least one violation that matches the pattern. */
 function finds(change: (lines: string[]) => string[], wanted: RegExp): void {
   const found = judge(change([...GOOD]));
   assert.ok(
@@ -69,7 +72,7 @@ describe('the history of a run', () => {
       (lines) => ['A 0 plain-0 1 other/0', ...lines],
       /offset 1 of plain-0 was other\/0, and w\/1 was ack/,
     );
-    // Acknowledged to nobody, but read, and gone then.
+    // A record that was never acknowledged, but was read and later disappeared.
     finds((lines) => ['R 0 group plain-0 1 other/0', ...lines], /offset 1 of plain-0 was other\/0/);
     finds((lines) => ['R 0 group plain-0 9 other/0', ...lines], /1 records that group has read are gone/);
   });

@@ -1,24 +1,25 @@
-// Judges a whole run by what its clients reported (report.ts): what was acknowledged is there once and in order, what was aborted nobody has seen,
-// and no offset has ever meant two records.
+// Checks a run against its clients' reports (report.ts). Acknowledged records must be stored once and in
+// order, aborted records must never be read, and an offset must never refer to two records.
 //
-//   writers: acknowledged, committed, aborted --> which records must be there, must not, or may (a transaction as a whole)
-//   readers: groups that read all the time    --> have seen each of them at least once, and never went back behind what they committed
-//   LATE: readers that begin at the beginning  --> have seen each record up to where they ended, as END does
-//   END: one reader, from the beginning, after all is over --> has seen each once, those of a writer in each partition in their order
+//   writers (acknowledged, committed, aborted) --> define which records must, must not or may exist
+//   readers (continuous consumer groups)       --> see each record at least once, never before their commit
+//   LATE (readers that start mid-run)          --> see every record up to their last offset, as END does
+//   END (one reader after the run)             --> sees each record once, in writer order per partition
 //
-// Must stay true: an outcome that the client was not told proves nothing, either way.
+// Invariants:
+// - An outcome that was not reported to the client proves nothing. Such a transaction must still be atomic.
 import type { RecordName, Report } from './report.ts';
 import { wentBack, type Sight } from './only-grows.ts';
 
-/** The reader that reads everything once, when nothing is written any more. */
+/** Name of the reader that reads all records once after writing has stopped. */
 export const END = 'end';
-/** Names of readers begin like this that read once what was there when they came. */
+/** Name prefix of readers that start mid-run and read the existing records once. */
 export const LATE = 'late-';
 
 const MUST = 1;
 const MUST_NOT = 2;
 
-/** Numbers of a writer's records lie below. */
+/** Upper bound on a writer's record numbers. A record ID is writer index * WRITER_STRIDE + number. */
 const WRITER = 2 ** 32;
 const SHOWN = 3;
 
@@ -26,20 +27,20 @@ interface Writer {
   readonly name: string;
   readonly index: number;
   readonly transactional: boolean;
-  /** By number: MUST, MUST_NOT, or not known. */
+  /** Indexed by record number: MUST, MUST_NOT, or undefined if unknown. */
   readonly fates: number[];
-  /** Transactions of which nobody knows whether they were committed: all of one, or nothing. */
+  /** Transactions with an unknown outcome. Each must be stored completely or not at all. */
   readonly unknown: { readonly first: number; readonly last: number }[];
 }
 
 interface Reader {
   readonly name: string;
-  /** By writer, then by number of the record: how often it was read. */
+  /** Read count, indexed by writer and then by record number. */
   readonly seen: number[][];
-  /** By place: the offset that comes next, and what the group has committed. */
+  /** Next offset to read, by topic-partition. `committed` holds the group's committed offsets. */
   readonly next: Map<string, number>;
   readonly committed: Map<string, number>;
-  /** By place and writer: the last number. */
+  /** Last record number, by topic-partition and writer. */
   readonly order: Map<string, number>;
 }
 
@@ -47,13 +48,13 @@ export class History {
   readonly #writers = new Map<string, Writer>();
   readonly #byIndex: Writer[] = [];
   readonly #readers = new Map<string, Reader>();
-  /** By place, then by offset: the record that somebody was told to be there. */
+  /** The record ID that clients saw, by topic-partition and then by offset. */
   readonly #records = new Map<string, number[]>();
   readonly #growing = new Map<string, Sight[]>();
   readonly #violations: string[] = [];
   #acknowledged = 0;
 
-  /** Records that have to be there. */
+  /** Number of records that must be stored. */
   get acknowledged(): number {
     return this.#acknowledged;
   }
@@ -101,12 +102,12 @@ export class History {
     this.#sight(`what ${reader} has committed of ${place}`, sight);
   }
 
-  /** How many of the records that have to be there a reader has not seen yet. */
+  /** Returns the number of acknowledged records that the reader has not seen yet. */
   unseenBy(name: string): number {
     return this.#unseen(this.#reader(name)).length;
   }
 
-  /** Everything that must not have happened, in words, once END has read all. */
+  /** Returns a description of each violation. Call it after END has read all records. */
   judge(): readonly string[] {
     const found = [...this.#violations];
     const end = this.#reader(END);
@@ -155,7 +156,7 @@ export class History {
     reader.order.set(line, Math.max(last, record.number));
   }
 
-  /** An offset is one record for ever, whoever tells of it. */
+  /** Checks that every report of an offset names the same record. */
   #identify(place: string, offset: number, record: RecordName, how: string): void {
     let records = this.#records.get(place);
     if (records === undefined) this.#records.set(place, (records = []));
@@ -183,7 +184,10 @@ export class History {
     return this.#withFate(MUST, (writer, number) => !seen(reader, writer, number));
   }
 
-  /** What END has found before the place where this reader ended, and the reader has not. */
+  /**
+   * Returns the records that this reader skipped: END saw them below the reader's last offset, but the reader
+   * did not.
+   */
   #leftOut(reader: Reader, end: Reader): number[] {
     return [...reader.next].flatMap(([place, next]) =>
       (this.#records.get(place) ?? []).slice(0, next).filter((id) => {
@@ -204,7 +208,7 @@ export class History {
   #seenOnlyBy(reader: Reader, end: Reader): number[] {
     return reader.seen.flatMap((numbers, index) => {
       const writer = this.#byIndex[index] as Writer;
-      // One that has to be there is told of as lost.
+      // A missing acknowledged record is already reported as lost.
       return numbers.flatMap((_, number) =>
         seen(end, writer, number) || writer.fates[number] !== undefined ? [] : [index * WRITER + number],
       );
@@ -235,7 +239,7 @@ export class History {
     return `${this.#byIndex[Math.floor(id / WRITER)]?.name}/${id % WRITER}`;
   }
 
-  /** Some of them, with the places that were told of. */
+  /** Formats the first few records with their reported offsets. */
   #named(ids: readonly number[]): string {
     const some = ids.slice(0, SHOWN).map((id) => {
       for (const [place, records] of this.#records) {

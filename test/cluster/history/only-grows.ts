@@ -1,18 +1,21 @@
-// A value that may only grow (a high watermark, a committed offset), as several clients have seen it: nobody may be told less than what somebody
-// knew before he asked.
+// Checks that a value such as a high watermark or a committed offset never decreases. A response must not be
+// lower than any response received before its request was sent.
 //
-//   somebody   [asked ... told 100]
-//   another                            [asked ... told 90]     it went back
-//   a third              [asked ........... told 95]           perhaps not: both were under way at the same time
+//   client A   [request ... response 100]
+//   client B                               [request ... response 90]    violation
+//   client C               [request .......... response 95]             allowed: concurrent with A
 
 export interface Sight {
-  /** When it was asked for; -Infinity for what only says that the value was so large once (an acknowledgement may come late). */
+  /**
+   * When the request was sent. -Infinity if the value is only a lower bound, such as an acknowledgement that
+   * may arrive late.
+   */
   readonly asked: number;
   readonly told: number;
   readonly value: number;
 }
 
-/** The first sight that is less than an earlier one, and that one. */
+/** Returns the first observation that is lower than an earlier one, together with the earlier one. */
 export function wentBack(sights: readonly Sight[]): { readonly from: Sight; readonly to: Sight } | undefined {
   const byEnd = sights.toSorted((a, b) => a.told - b.told);
   const byBegin = sights.toSorted((a, b) => a.asked - b.asked);

@@ -1,4 +1,5 @@
-// How long nothing happened that should have happened all the time: for each partition the longest time between two marks since `begin`.
+// Tracks gaps in progress. Reports the longest time between two marks of the same key (such as a partition)
+// since the last `reset`.
 
 export interface Pause {
   readonly what: string;
@@ -11,12 +12,12 @@ export class Pauses {
   readonly #last = new Map<string, number>();
   #longest = NONE;
 
-  /** How many things have happened at all. */
+  /** Number of keys that have been marked. */
   get size(): number {
     return this.#last.size;
   }
 
-  /** Something has happened; reports of several programs may come in another order than they were made in. */
+  /** Records progress. Reports from several processes may arrive out of order. */
   mark(what: string, time: number): void {
     const last = this.#last.get(what);
     if (last !== undefined && last >= time) return;
@@ -24,18 +25,18 @@ export class Pauses {
     this.#last.set(what, time);
   }
 
-  /** What was before is forgotten, but for pauses that last. */
+  /** Discards completed pauses. Pauses that are still in progress are kept. */
   begin(): void {
     this.#longest = NONE;
   }
 
-  /** The longest since `begin`, one that is not over at `now` included. */
+  /** Returns the longest pause since `reset`, including pauses still in progress at `now`. */
   longest(now: number): Pause {
     for (const [what, last] of this.#last) this.#take({ what, ms: now - last });
     return this.#longest;
   }
 
-  /** What has not happened since `time`. */
+  /** Returns the keys that have made no progress since `time`. */
   silentSince(time: number): string[] {
     return [...this.#last].filter(([, last]) => last < time).map(([what]) => what);
   }

@@ -1,17 +1,20 @@
-// What clients report of a run, one line for each thing that happened. The programs in load/ write them, the history judges them.
+// The line protocol in which the load programs (load/) report events to the history checker.
 //
-//   A time place offset record           acknowledged to its producer. place: topic-partition; record: writer/number, which is its key, too;
-//                                        offset: `-` when the producer only concludes it from the answer to a later one (librdkafka)
-//   F time record why                    its send has failed: it may be stored or not
-//   T time writer first last             the transaction with the records of these numbers was committed
-//   X time writer first last             ... was aborted
-//   U time writer first last why         ... ended in an error that does not say which of both
-//   R time reader place offset record    read. A reader reads committed records only
-//   C time reader place offset           the reader's group has committed this offset, and was told so
-//   E time who why                       a call failed that a client need not have seen fail
+//   A time partition offset record        produce acknowledged
+//   F time record reason                  produce failed; the record may or may not be stored
+//   T time writer first last              the transaction with these record numbers was committed
+//   X time writer first last              ... was aborted
+//   U time writer first last reason       ... failed with an unknown outcome
+//   R time reader partition offset record record read (readers use read_committed)
+//   C time reader partition offset        offset commit acknowledged
+//   E time client reason                  a call failed with an error that the client should not have seen
 //
-// A writer whose name begins with `tx-` writes in transactions: its records count by the end of their transaction. Numbers of a writer
-// ascend in the order in which it sends. Times are Date.now() of the machine that all of them run on.
+// `partition` is topic-partition. `record` is writer/number and is also the record key. In an A line, the
+// offset is `-` if the producer only inferred success from a later response (librdkafka).
+//
+// A writer whose name starts with `tx-` is transactional, and the transaction's outcome decides whether its
+// records must exist. A writer numbers its records in send order. Times are Date.now(); all clients run on
+// one machine.
 
 export interface RecordName {
   readonly writer: string;
@@ -54,7 +57,7 @@ export type Report =
 
 const ENDS = { T: 'committed', X: 'aborted', U: 'ended unknown' } as const;
 
-/** @throws Error for a line that is none of these: a program that says anything else is broken */
+/** @throws Error if the line is not a valid report, which indicates a bug in the load program */
 export function parseReport(line: string): Report {
   const [letter = '', at = '', one = '', two = '', three = '', four = ''] = line.split(' ', 6);
   const time = Number(at);

@@ -1,4 +1,5 @@
-// The clients of a run: Kafka's own, librdkafka and ours, each in a process of its own, all of them with the same work. What they report is handed on.
+// Runs the same workload with the Java client, librdkafka and Moldau's client, each in its own process, and
+// forwards their reports.
 import { createWriteStream, type WriteStream } from 'node:fs';
 import { join } from 'node:path';
 import { JavaPrograms } from '../../crash/java-programs.ts';
@@ -10,13 +11,13 @@ import { parseReport, type Report } from '../history/report.ts';
 export const CLIENTS = ['java', 'librdkafka', 'moldau'] as const;
 export type ClientName = (typeof CLIENTS)[number];
 
-/** Topics that the clients write: `plain` as idempotent producers, `moved` in transactions. */
+/** Clients write to `plain` with idempotent producers and to `moved` in transactions. */
 export const TOPICS = ['plain', 'moved'] as const;
 
 const WRITTEN_LIMIT_MS = 130_000;
 const READ_LIMIT_S = 300;
 
-/** The programs of the clients, installed. */
+/** The installed client programs. */
 export interface Installed {
   readonly programs: JavaPrograms;
   readonly python: string;
@@ -27,14 +28,14 @@ export interface LoadOptions {
   readonly bootstrap: string;
   readonly clients: readonly ClientName[];
   readonly partitions: number;
-  /** Records a second of each of the two writers of a client. */
+  /** Records per second for each of a client's two writers. */
   readonly rate: number;
-  /** Where each client's stderr goes, and what all of them report. */
+  /** Directory for each client's stderr and for the combined reports. */
   readonly folder: string;
   readonly onReport: (report: Report) => void;
 }
 
-/** Throws a MissingTool without Java, Maven or Python. */
+/** @throws MissingTool if Java, Maven or Python is not installed */
 export async function installClients(): Promise<Installed> {
   const programs = await JavaPrograms.install('cluster-load', join(import.meta.dirname, 'java'));
   return { programs, python: await installConfluentKafka() };
@@ -43,7 +44,7 @@ export async function installClients(): Promise<Installed> {
 export class Load {
   readonly #processes: readonly ProgramProcess[];
   readonly #changing = new Changing();
-  /** All that was reported, for whoever looks into a violation. */
+  /** A copy of all reports, for investigating violations. */
   readonly #reports: WriteStream;
   #written = 0;
 
@@ -67,12 +68,12 @@ export class Load {
     });
   }
 
-  /** Why a client has ended that was not asked to. */
+  /** The error of a client that exited unexpectedly. */
   get failure(): Error | undefined {
     return this.#changing.failure;
   }
 
-  /** Resolves when all that was sent has got its answer; the readers go on. */
+  /** Stops the writers and resolves once all their sends have completed. The readers keep running. */
   async stopWriting(): Promise<void> {
     for (const client of this.#processes) client.tell('enough');
     const all = this.#processes.length;
@@ -104,7 +105,7 @@ function command(name: ClientName, args: readonly string[], { programs, python }
   return [...ofOther[name], ...args];
 }
 
-/** Reads both topics from the beginning to the end as it then is, once. */
+/** Reads both topics once, from the beginning to the current end. */
 export async function readAll(
   { programs }: Installed,
   bootstrap: string,

@@ -1,6 +1,6 @@
-// Load by our own client, which reports what it was told: what java/ClusterLoad.java does.
+// Generates load with Moldau's client and reports each result. Mirrors java/ClusterLoad.java.
 //
-//   moldau-load.ts BOOTSTRAP NAME PARTITIONS RATE    stdin: a line ends the writers, its end the reader
+//   moldau-load.ts BOOTSTRAP NAME PARTITIONS RATE    a line on stdin stops the writers; EOF stops the reader
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Transaction } from '@moldau/client';
@@ -53,7 +53,7 @@ async function write(): Promise<void> {
         .finally(() => (waiting -= 1));
     }
   }
-  // What was not stored by then has failed, and said so.
+  // Sends that are still pending at the timeout fail and are reported as F lines.
   await producer.close({ timeout: 60_000 }).catch((error: unknown) => say('E', writer, error));
 }
 
@@ -86,7 +86,7 @@ async function writeInTransactions(): Promise<void> {
       say('T', writer, first, next - 1);
     } catch (error) {
       if (!(error instanceof Abort)) say('E', writer, error);
-      // Behind a complete body is the commit, of which nobody knows how it has ended.
+      // If the body completed, the commit failed and its outcome is unknown.
       if (complete) say('U', writer, first, next - 1, error);
       else say('X', writer, first, next - 1);
       if ((error as { fatal?: boolean }).fatal !== true) continue;
@@ -112,7 +112,8 @@ async function read(): Promise<void> {
       }
     } catch (error) {
       say('E', name, error);
-      // Partitions may have gone, and come back to be read from an earlier offset: what was done before says nothing about that.
+      // The partitions may have been revoked and reassigned at an earlier offset, so the tracked offsets are
+      // stale.
       done.clear();
     }
   };

@@ -1,4 +1,4 @@
-// Brokers whose wall clocks are wrong.
+// Tests brokers with skewed wall clocks.
 import assert from 'node:assert/strict';
 import { connect } from '@moldau/client';
 import type { BrokerProcess } from '../../crash/broker-process.ts';
@@ -19,7 +19,8 @@ export const CLOCK_CASES: readonly OperationsCase[] = [
     name: 'cluster-clock',
     short: true,
     async run(deployment) {
-      // The broker that is behind stamps the records. Then the one that is ahead takes over.
+      // The broker with the slow clock timestamps the records. The broker with the fast clock then becomes
+      // leader.
       const behind = await startSkewed(deployment, 'behind', -8 * DAY_MS);
       await using kafka = connect({ brokers: behind.bootstrap.split(',') });
       const configs = { 'message.timestamp.type': 'LogAppendTime' };
@@ -36,8 +37,8 @@ export const CLOCK_CASES: readonly OperationsCase[] = [
         const requests = PARTITIONS.map((partition) => ({ topic, partition, at: 'earliest' as const }));
         return [...(await next.admin.offsets.list(requests))].map(({ value }) => value?.offset);
       };
-      // Records that really are too old show when retention has run. The second round proves
-      // that the first one has ended.
+      // The deletion of records that really have expired shows that retention has run. The second round
+      // proves that the first has finished.
       for (const round of [1, 2]) {
         const timestamp = Date.now() - 7.5 * DAY_MS;
         await next.producer().sendMany(

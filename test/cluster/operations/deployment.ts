@@ -1,8 +1,9 @@
 // The fixture of one operations case: a database, a bucket prefix, and the brokers and commands that use
 // them.
 //
-// Invariants: cases never share a database or a prefix, so they can run concurrently; end() stops every
-// process that the case started.
+// Invariants:
+// - Cases never share a database or a prefix, so they can run concurrently.
+// - stop() stops every process that the case started.
 import { execFile } from 'node:child_process';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -29,9 +30,9 @@ const MAX_OUTPUT_BYTES = 256 * 1024 * 1024;
 export interface OperationsCase {
   /** Lower case, with hyphens. It also names the database and the bucket prefix. */
   readonly name: string;
-  /** Part of the short form, which CI runs. */
+  /** Whether the case is included in `--short` runs, as in CI. */
   readonly short: boolean;
-  /** The case gets a PostgreSQL server of its own, without a standby, which it may reconfigure or kill. */
+  /** Gives the case a dedicated PostgreSQL server without a standby, which it may reconfigure or kill. */
   readonly ownPostgres?: boolean;
   /** Fails by throwing. */
   run(deployment: Deployment): Promise<void>;
@@ -54,9 +55,9 @@ export interface CommandResult {
 }
 
 export class Deployment {
-  /** Runs the object store, and the PostgreSQL server that cases share. */
+  /** Runs the object store and the PostgreSQL server that cases share. */
   readonly shared: Services;
-  /** Runs this case's PostgreSQL server. The same as `shared` unless the case has `ownPostgres`. */
+  /** Runs this case's PostgreSQL server. The same as `shared` unless the case sets `dedicatedPostgres`. */
   readonly postgres: Services;
   /** Holds the data directories and the logs. */
   readonly directory: string;
@@ -78,7 +79,7 @@ export class Deployment {
     return deployment;
   }
 
-  /** The case's database on the primary. */
+  /** URL of the case's database on the primary. */
   get url(): string {
     return this.urlOf(this.database);
   }
@@ -214,7 +215,7 @@ export async function until(what: string, condition: () => boolean | Promise<boo
   }
 }
 
-/** `count` distinct values from number `first` on, each padded to `bytes`. */
+/** Returns `count` distinct values numbered from `first`, each padded to `bytes`. */
 export function numberedValues(first: number, count: number, bytes = 0): string[] {
   return Array.from({ length: count }, (_, i) => `record-${first + i}`.padEnd(bytes, '.'));
 }

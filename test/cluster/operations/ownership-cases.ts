@@ -69,7 +69,8 @@ async function restoreDrill(deployment: Deployment): Promise<void> {
   await deployment.produce(original, 'payments', numberedValues(0, 10));
   const backup = await dump(deployment);
 
-  // The cluster goes on and drops the records. 23 hours later, the default grace period still keeps them.
+  // The cluster keeps running and deletes the records. After 23 hours, the default grace period still
+  // protects their objects.
   await deployment.produce(original, 'payments', numberedValues(10, 5));
   await deleteOrders(deployment, original, deployment.url);
   await ageObjects(deployment, deployment.url, '23 hours');
@@ -91,7 +92,8 @@ async function restoreDrill(deployment: Deployment): Promise<void> {
   const restored = await deployment.startBroker('original', { url, flags: FAST_GC });
   assert.deepEqual(await deployment.consume(restored, 'orders'), ORDERS);
 
-  // After the grace period the objects are deleted, and verify says which offsets the backup then lacks.
+  // After the grace period the objects are deleted, and verify reports the offsets that the backup then
+  // lacks.
   await deleteOrders(deployment, restored, url);
   await ageObjects(deployment, url, '25 hours');
   await awaitGarbageCollection(deployment, url);

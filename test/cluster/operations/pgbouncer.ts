@@ -11,7 +11,7 @@ import { until, type Deployment } from './deployment.ts';
 const PROGRAM = '/usr/sbin/pgbouncer';
 
 export interface PgBouncer extends Disposable {
-  /** The case's database, through a pool with this name. */
+  /** Returns the URL of the case's database through the named pool. */
   urlOf(pool: string): string;
 }
 

@@ -63,7 +63,7 @@ export const POSTGRES_CASES: readonly OperationsCase[] = [
       const url = deployment.url.replace('postgres@', 'limited@');
       assert.match(await deployment.failedStart('a', { url }), /CONNECTION LIMIT of role limited allows 3/);
 
-      // Enough for one process. The second one waits for free connections, and says why.
+      // Enough for one process. The second process waits for free connections and logs the reason.
       await deployment.sql('alter role limited connection limit 10');
       await deployment.startBroker('a', { url });
       const second = await deployment.broker('b', { url });

@@ -1,10 +1,10 @@
-// Bad responses from the object store, lost objects, and what the diagnostics say during outages.
+// Tests bad responses from the object store, lost objects, and the output of the diagnostics during outages.
 import assert from 'node:assert/strict';
 import type { BrokerProcess } from '../../crash/broker-process.ts';
 import { numberedValues, until, type Deployment, type OperationsCase } from './deployment.ts';
 import { StoreProxy } from './store-proxy.ts';
 
-/** Above the limit for batches that are stored in PostgreSQL, so each record gets an object of its own. */
+/** Above the limit for batches that are stored in PostgreSQL, so each record gets a separate object. */
 const OBJECT_BYTES = 600_000;
 const NO_MERGE_BYTES = 100;
 
@@ -32,7 +32,7 @@ async function assertUnhealthy(
 }
 
 async function assertHealthy(deployment: Deployment, broker: BrokerProcess): Promise<void> {
-  // The end of an outage takes a lease renewal to show.
+  // The end of an outage becomes visible at the next lease renewal.
   await until('doctor and cluster status succeed', async () =>
     (await diagnose(deployment, broker)).every(({ status }) => status === 0),
   );

@@ -15,7 +15,7 @@ async function createReplicated(broker: BrokerProcess): Promise<void> {
   await kafka.admin.topics.create({ topic: 't', partitions: 12, replicationFactor: 3 });
 }
 
-/** The distinct states of the partitions, as "replicas/in sync" with sorted ids. */
+/** Returns the distinct partition states as "replicas/ISR", with sorted IDs. */
 async function replicaStates(broker: BrokerProcess): Promise<string> {
   await using kafka = connect({ brokers: broker.bootstrap.split(',') });
   const partitions: readonly PartitionState[] = (await kafka.admin.topics.describe('t')).partitions;

@@ -31,7 +31,7 @@ async function startBroker(deployment: Deployment, id: number) {
     ...configs.flatMap((config) => ['--set', config]),
   ];
   const process = await deployment.startBroker(`broker-${id}`, { flags });
-  /** Undefined if authentication fails. */
+  /** Resolves to undefined if authentication fails. */
   const authenticate = async (
     user: string,
     password = 'pw',

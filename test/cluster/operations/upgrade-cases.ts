@@ -14,7 +14,7 @@ const OLD_COMMIT = '55f13e19';
 /** Above the limit for batches that are stored in PostgreSQL. */
 const OBJECT_BYTES = 600_000;
 
-/** Checks out the old packages, with today's third-party dependencies. Returns the path of the CLI. */
+/** Checks out the old packages, with the current third-party dependencies. Returns the path of the CLI. */
 async function checkOutOld(directory: string): Promise<string> {
   const modules = join(directory, 'node_modules');
   await mkdir(join(modules, '@moldau'), { recursive: true });

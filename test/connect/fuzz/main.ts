@@ -26,7 +26,7 @@ const { values: flags } = parseArgs({
 
 const CLI = join(import.meta.dirname, '..', '..', '..', 'packages', 'cli', 'src', 'main.ts');
 const RECORDS_PER_ROUND = 100;
-/** A connector has stalled if none of the connectors that are behind commits anything for this long. */
+/** The run has stalled if no lagging connector catches up for this long. */
 const STALL_MS = 120_000;
 
 interface Connector extends OpenDestination {
@@ -70,7 +70,10 @@ async function openConnectors(directory: string, ports: Map<string, number>): Pr
   return connectors;
 }
 
-/** Resolves when every connector has committed all records. @throws if one has stalled or `signal` is aborted */
+/**
+ * Resolves when every connector has committed all records.
+ * @throws if a connector has stalled or `signal` is aborted
+ */
 async function caughtUp(
   kafka: Kafka,
   connectors: readonly Connector[],
@@ -91,7 +94,10 @@ async function caughtUp(
   }
 }
 
-/** Returns the violations of: stored + dead-lettered = sent, and no ordinary record is dead-lettered. */
+/**
+ * Checks that stored + dead-lettered = sent and that no ordinary record was dead-lettered. Returns the
+ * violations.
+ */
 async function audit(kafka: Kafka, { name, countStored }: Connector, sent: number): Promise<string[]> {
   const violations: string[] = [];
   const rejected = new Set<string | null | undefined>();

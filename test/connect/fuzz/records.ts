@@ -23,7 +23,7 @@ export interface FuzzRecord {
   readonly headers?: readonly (readonly [string, string])[];
 }
 
-/** The key of records that every sink must store, whatever came before them. */
+/** The key of records that every sink must store, regardless of the records before them. */
 export const ORDINARY_KEY = 'ordinary';
 
 const ORDINARY: DataSchema = {

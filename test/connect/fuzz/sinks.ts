@@ -108,7 +108,7 @@ export const SINKS: Readonly<Record<string, FuzzedSink>> = {
   avro: files('avro', { 'avro.codec': 'deflate' }),
   lines: {
     open: ({ directory }) => ({
-      // A string value is written as it is, so its line breaks would count as records.
+      // A string value is written unchanged, so its line breaks would be counted as records.
       config: {
         'connector.class': 'lines',
         file: join(directory, 'lines'),

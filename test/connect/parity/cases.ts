@@ -24,7 +24,7 @@ export interface Case {
   readonly className: string;
   readonly config: Config;
   readonly data?: Data;
-  /** In hexadecimal. */
+  /** Hexadecimal. */
   readonly bytes?: string;
   /** The record's timestamp in milliseconds. Only transforms have one. */
   readonly timestamp?: number;

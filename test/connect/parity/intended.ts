@@ -42,7 +42,7 @@ function target({ config, data }: Case): {
   return { schema, value: getField(data.value as object, name) ?? (schema && defaultOf(schema)) };
 }
 
-/** Whether the difference is in the target field, in a header made from it, or in rejecting the record. */
+/** Whether the difference is in the target field, in a header created from it, or in rejecting the record. */
 function inTarget({ path }: Difference, { config }: Case): boolean {
   const name = targetName(config);
   return path === 'error' || path === '/headers/0/1' || path === `/value/value/string:${name}`;

@@ -1,6 +1,6 @@
-// Runs cases on Kafka's classes and on ours, and returns the results in one comparable form.
+// Runs cases on Kafka's classes and on Moldau's, and returns the results in a comparable form.
 //
-// Invariants: only a DataError counts as a rejected record. Any other error of ours ends the suite.
+// Invariants: only a DataError is treated as a rejected record. Any other error from Moldau aborts the suite.
 
 import assert from 'node:assert/strict';
 import { envelopeSchemaText } from '@moldau/connect/converters/json-envelope.ts';
@@ -98,7 +98,7 @@ function transform({ className, config, data, timestamp }: Case): Result {
   };
 }
 
-/** JSON is compared as parsed values, so the order of keys and the spelling of a float do not count. */
+/** JSON is compared as parsed values, so key order and the spelling of a float are ignored. */
 export function comparable({ className }: Case, { bytes, key, value, ...rest }: Result): unknown {
   const json = (text: string | null): unknown => notationOf(parseJson(text ?? 'null'));
   const data = (each: PrintedData | undefined): unknown =>

@@ -1,17 +1,18 @@
-// The calls that both workers get, one after the other: what people and their tools do with a connector, and do wrong.
+// The sequence of REST calls that both workers receive. It covers a connector's life cycle and common
+// mistakes.
 
 export interface Call {
   readonly name: string;
   /** Method and path. */
   readonly call: string;
-  /** An object is sent as JSON, text as it is. */
+  /** An object is sent as JSON. A string is sent unchanged. */
   readonly body?: unknown;
   readonly type?: string;
-  /** Asked again until the answer holds this: things happen behind the answers. */
+  /** The call is repeated until the response matches, because many operations complete asynchronously. */
   readonly until?: RegExp;
 }
 
-/** `{file}` becomes a file of each worker's own. */
+/** `{file}` is replaced with a separate file for each worker. */
 const FILE = {
   'connector.class': 'org.apache.kafka.connect.file.FileStreamSinkConnector',
   'tasks.max': '1',
@@ -24,7 +25,10 @@ const partition = { kafka_topic: 'lines', kafka_partition: 0 };
 const at = (offset: unknown): object => ({ offsets: [{ partition, offset: { kafka_offset: offset } }] });
 const STATUS = 'GET /connectors/file/status';
 
-/** The connector and so many tasks, no more, are in this state: each gets there on its own. */
+/**
+ * Matches a status in which the connector and exactly `tasks` tasks are in this state. Each changes state
+ * independently.
+ */
 const all = (state: string, tasks = 1): RegExp =>
   new RegExp(
     `"connector":\\{"state":"${state}"[^}]*\\},"tasks":\\[(\\{[^}]*"state":"${state}"[^}]*\\},?){${tasks}}\\]`,
@@ -168,7 +172,7 @@ export const CALLS: readonly Call[] = [
   },
   { name: 'validate: another class', call: 'PUT /connector-plugins/Other/config/validate', body: FILE },
 
-  // Kafka Connect's worker changes levels with log4j only, which this one does not have.
+  // Kafka Connect changes log levels only through log4j, which this worker's class path lacks.
   { name: 'loggers: no level', call: 'PUT /admin/loggers/mine', body: {} },
 
   { name: 'delete', call: 'DELETE /connectors/file' },

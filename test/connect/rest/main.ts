@@ -1,4 +1,5 @@
-// `npm run test:connect-rest`: Kafka Connect's own worker and ours get the same calls, and their answers are compared. Differences that are not meant fail it. See ../README.md.
+// `npm run test:connect-rest`: sends the same calls to a Kafka Connect worker and a Moldau worker, and
+// compares the responses. Fails on any unintended difference. See ../README.md.
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -17,10 +18,10 @@ import { MEANT } from './meant-differences.ts';
 
 const { values: options } = parseArgs({ options: { show: { type: 'boolean', default: false } } });
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
-/** Reached only where something is wrong: a busy machine takes a minute for what takes seconds otherwise. */
+/** Reached only on failure. On a busy machine, a step that normally takes seconds can take a minute. */
 const PATIENCE_MS = 90_000;
 const PAUSE_MS = 50;
-/** A worker that shares out the work anew refuses what would change it, for a moment; whoever asked asks again. */
+/** A rebalancing worker briefly rejects changes with this message. The call is then retried. */
 const NOT_NOW = /Cannot complete request (momentarily|because of a conflicting operation)/;
 
 interface Worker {
@@ -29,7 +30,7 @@ interface Worker {
   readonly file: string;
 }
 
-/** Status, headers that say something, and the body, made equal where two workers have to differ. */
+/** Returns the status, the Location header and the body, with worker-specific values normalized. */
 async function ask({ address, file }: Worker, { call, body, type, until = /(?:)/ }: Call): Promise<object> {
   const [method = '', path = ''] = call.split(' ');
   const text = typeof body === 'string' ? body : JSON.stringify(body)?.replaceAll('{file}', file);
@@ -61,7 +62,7 @@ function parsed(text: string): unknown {
   }
 }
 
-/** How many calls were answered otherwise without that being meant. */
+/** Returns the number of calls with unintended differences, plus the number of stale intended differences. */
 async function compareAll(kafka: Worker, moldau: Worker): Promise<number> {
   const used = new Set<object>();
   let failed = 0;
@@ -88,7 +89,7 @@ async function compareAll(kafka: Worker, moldau: Worker): Promise<number> {
   return failed + MEANT.filter((meant) => !used.has(meant)).length;
 }
 
-/** What there is to read. */
+/** Produces a record for the connector to read. */
 async function fill({ brokers }: TestBroker): Promise<void> {
   await using kafka = connect({ brokers });
   await kafka.producer().send('lines', { key: null, value: Buffer.from('a line') });
@@ -96,7 +97,7 @@ async function fill({ brokers }: TestBroker): Promise<void> {
 
 async function run(): Promise<number> {
   const programs = await JavaPrograms.install('java-connect', join(import.meta.dirname, '..'));
-  // A broker for each: connectors of one name would share a consumer group.
+  // Each worker gets a separate broker, because connectors with the same name would share a consumer group.
   await using broker = await startBroker({ topics: { lines: 1 } });
   await using own = await startBroker({ topics: { lines: 1 } });
   await Promise.all([broker, own].map(fill));

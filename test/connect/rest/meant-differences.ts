@@ -1,8 +1,9 @@
-// Where our worker answers otherwise than Kafka Connect's on purpose. A difference that is not here fails the comparison, and so does an entry that no longer differs.
+// Intended differences between Moldau's REST responses and Kafka Connect's. The comparison fails on a
+// difference that is not listed, and on an entry that no longer differs.
 
 export interface MeantDifference {
   readonly calls: readonly string[];
-  /** The beginning of the field's path; '' for all. */
+  /** Prefix of the field's path. An empty string matches all fields. */
   readonly path: string;
   readonly reason: string;
 }

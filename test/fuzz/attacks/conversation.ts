@@ -1,12 +1,12 @@
-// Well-formed requests with random content, one after the other: each must be answered, by an answer to it that our own codec
-// can read, or the connection closed. This is what finds a handler that throws.
+// Sends a sequence of well-formed requests with random content. The broker must return a decodable response
+// to each, or close the connection. This attack finds handlers that throw.
 import { responseHeaderVersion, Reader, ApiKey } from '@moldau/protocol';
 import { responseHeader } from '@moldau/protocol/generated/response-header.ts';
 import type { Attack, Target } from '../attack.ts';
 import type { RandomRequest } from '../random-request.ts';
 import { HANG_MS, Wire } from '../wire.ts';
 
-/** Their answer may wait for other members, for as long as the group's time-outs say. */
+/** APIs whose response may wait for other members until the group's timeouts expire. */
 const WAITING: ReadonlySet<number> = new Set([ApiKey.JoinGroup, ApiKey.SyncGroup]);
 const UNKNOWN_SERVER_ERROR = -1;
 
@@ -19,7 +19,7 @@ export const conversation: Attack = {
       const request = target.requests.next();
       await wire.send(request.frame);
       target.count('requests');
-      if (WAITING.has(request.apiKey)) return; // and leave, without having waited
+      if (WAITING.has(request.apiKey)) return; // disconnect without waiting for the response
       if (request.apiKey === ApiKey.Produce && request.message['acks'] === 0) continue;
       const answer = await wire.frame();
       if (answer !== undefined) check(target, request, answer);
@@ -60,7 +60,7 @@ function check(target: Target, request: RandomRequest, answer: Buffer): void {
   }
 }
 
-/** Whether any `errorCode` in the message is this one. */
+/** Returns whether any `errorCode` in the message equals `code`. */
 function hasError(value: unknown, code: number): boolean {
   if (Array.isArray(value)) return value.some((item) => hasError(item, code));
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return false;

@@ -1,4 +1,4 @@
-// A good request, a few bytes at a time. It must be answered as if it had come at once.
+// Sends a valid request a few bytes at a time. The broker must respond normally.
 import { Reader } from '@moldau/protocol';
 import type { Attack } from '../attack.ts';
 import { Wire } from '../wire.ts';
@@ -8,7 +8,7 @@ export const drip: Attack = {
   async run(target, random) {
     using wire = await Wire.open(target.host, target.port);
     if (wire === undefined) return;
-    // ApiVersions v0: no body, so every byte of it is dripped.
+    // ApiVersions v0, which has no body.
     const frame = Buffer.from([0, 0, 0, 14, 0, 18, 0, 0, 0, 0, 0, 7, 0, 4, 0x64, 0x72, 0x69, 0x70]);
     for (let at = 0; at < frame.length;) {
       const size = 1 + random(3);

@@ -1,9 +1,10 @@
-// Frames that never end: a length, some of the bytes, then silence; some connections stay a while, some are reset.
+// Sends a length and part of a frame, then stops. Some connections stay open for a while and others are
+// reset.
 import type { Attack } from '../attack.ts';
 import { randomBytes } from '../mutate-frame.ts';
 import { framed, Wire } from '../wire.ts';
 
-/** How many stay open at most: enough to matter, few enough to leave room under the broker's limit of connections. */
+/** Maximum number of open connections. High enough to matter, but below the broker's connection limit. */
 const KEPT = 100;
 const kept: Wire[] = [];
 
@@ -12,7 +13,8 @@ export const halfOpen: Attack = {
   async run(target, random) {
     const wire = await Wire.open(target.host, target.port);
     if (wire === undefined) return;
-    // Up to the default frame limit (socket.request.max.bytes, 100 MB): room must not be made before the bytes are there.
+    // Up to the default socket.request.max.bytes (100 MB). The broker must not allocate memory before the
+    // bytes arrive.
     const promised = [10, 1000, 1_000_000, 104_857_600][random(4)]!;
     await wire.send(framed(randomBytes(random, random(10)), promised));
     target.count('half-open connections');
@@ -23,7 +25,7 @@ export const halfOpen: Attack = {
   },
 };
 
-/** Closes what is left open. */
+/** Closes the remaining half-open connections. */
 export function closeHalfOpen(): void {
   for (const wire of kept.splice(0)) wire[Symbol.dispose]();
 }

@@ -1,5 +1,5 @@
-// Log-ins that are nearly right: the messages of a true one, some of them changed, in another order, or of another mechanism. None may succeed, and each is
-// answered or cut off.
+// Sends nearly valid SASL exchanges, with messages that are mutated, reordered or from another mechanism.
+// None may authenticate, and each must get a response or a disconnect.
 import { ErrorCode, Reader } from '@moldau/protocol';
 import { requestFrame } from '@moldau/protocol/request-frame.ts';
 import {

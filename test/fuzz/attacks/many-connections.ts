@@ -1,4 +1,4 @@
-// Many connections at once, most of which say nothing, some nonsense; then all go together.
+// Opens many connections concurrently, sends garbage on some, and then closes all of them.
 import type { Attack } from '../attack.ts';
 import { randomBytes } from '../mutate-frame.ts';
 import { Wire } from '../wire.ts';

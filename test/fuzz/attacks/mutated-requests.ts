@@ -1,5 +1,5 @@
-// Good requests, spoiled: flipped bits, wrong lengths, huge arrays, other versions and APIs, cut or repeated parts. Several in one
-// write, so that what the broker makes of one meets the next.
+// Sends corrupted requests: flipped bits, wrong lengths, huge arrays, wrong versions and APIs, and truncated
+// or repeated parts. One write contains several, so that a misparsed request affects the next.
 import type { Attack } from '../attack.ts';
 import { mutateFrame } from '../mutate-frame.ts';
 import { Wire } from '../wire.ts';

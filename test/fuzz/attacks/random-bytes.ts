@@ -1,4 +1,4 @@
-// Bytes without any meaning, and frames whose length is right and whose content has none.
+// Sends random bytes, with and without a correct length prefix.
 import type { Attack } from '../attack.ts';
 import { randomBytes } from '../mutate-frame.ts';
 import { framed, Wire } from '../wire.ts';

@@ -1,4 +1,5 @@
-// The attacks, in the order in which they run: those that stop when their time is over come first. One that is not named here does not run.
+// The attacks, in the order in which they run. Those that use their whole time budget come first. Only
+// attacks listed here run.
 import type { Attack } from '../attack.ts';
 import { arrays } from './arrays.ts';
 import { batches } from './batches.ts';

@@ -1,5 +1,6 @@
-// Every API in every version, and each array in it: n elements, then 4n, and so on until it costs enough to be compared or no more are allowed. The
-// elements are all different, all the same, or about nothing that exists. What 4n cost beside n must not be much more than four times as much.
+// Looks for superlinear cost in every array of every API version. Sends n elements, then 4n, and so on, until
+// the cost is measurable or a limit is reached. The elements are distinct, repeated or unknown. 4n elements
+// must not cost much more than four times as much as n.
 import type { ApiCodecs } from '../../fuzz/random-request.ts';
 import type { Arena, Deed } from '../arena.ts';
 import type { Attack } from '../attack.ts';
@@ -12,18 +13,23 @@ import { arraysIn, type FieldPath } from '../request-shape.ts';
 
 const FIRST = 4000;
 const FACTOR = 4;
-/** Growth beyond this, from n to 4n, is more than linear: 16 is quadratic. */
+/** A larger cost ratio between 4n and n is superlinear. A ratio of 16 is quadratic. */
 const MOST_GROWTH = 8;
-/** What the larger of two requests must have cost for a comparison, in ms on the processor: above the noise of the collector and the compiler. */
+/**
+ * Minimum CPU time of the larger request for a valid comparison, above the noise of GC and JIT compilation.
+ */
 const ENOUGH_MS = 80;
 /**
- * All cases up to the first number, then all up to the second. What is quadratic shows at the first, for little: 16,000 squared are 256 million steps. The
- * second is within the broker's own limits, moldau.max.array.length and socket.request.max.bytes.
+ * All cases run up to the first size, then up to the second. The first already reveals quadratic cost cheaply
+ * (16,000 squared is 256 million). The second is within moldau.max.array.length and socket.request.max.bytes.
  */
 const MOST_ELEMENTS = [16_000, 490_000] as const;
 const MOST_BYTES = 95 * 2 ** 20;
 const PATIENCE_MS = 20_000;
-/** An answer this large, and this many times as large as its request, to the same thing asked again and again. */
+/**
+ * A response to repeated elements is reported if it exceeds both this size and AMPLIFICATION times the
+ * request size.
+ */
 const LARGE_ANSWER_BYTES = 8 * 2 ** 20;
 const AMPLIFICATION = 200;
 
@@ -53,7 +59,10 @@ export const arrays: Attack = {
   },
 };
 
-/** The highest version of each API first, then the others; shuffled, so that a short run sees something else with each seed. */
+/**
+ * Returns the cases for each API's highest version first. The order is shuffled, so that short runs with
+ * different seeds cover different cases.
+ */
 function casesOf(arena: Arena): Case[] {
   const highest: Case[] = [];
   const others: Case[] = [];
@@ -95,7 +104,7 @@ async function climb(arena: Arena, one: Case, most: number): Promise<void> {
   await arena.judge({ ...deedOf(one), amount: `up to ${Math.min(count, most)} elements` });
 }
 
-/** Both again, three times, the least of each: what remains is not the machine's doing. */
+/** Measures both sizes three more times and compares the minimums, to exclude noise. */
 async function confirm(arena: Arena, one: Case, count: number): Promise<void> {
   const least = async (elements: number): Promise<number> => {
     let ms = Infinity;
@@ -111,7 +120,7 @@ async function confirm(arena: Arena, one: Case, count: number): Promise<void> {
   arena.findings.add({ ...deedOf(one), kind: 'grows', size: many / few, figure });
 }
 
-/** Undefined: so many are not allowed. */
+/** Returns undefined if the request would be too large. */
 async function send(arena: Arena, one: Case, count: number): Promise<Cost | undefined> {
   const { api, version, array, filling, resourceType } = one;
   const frame = plausibleRequest(arena, { api, version, array, count, filling, resourceType });

@@ -1,5 +1,5 @@
-// Record batches that are not what they say, and small ones that unpack to much. Whatever the broker takes must come back: its consumers read the partition
-// from the first offset to the last, behind every batch that was accepted.
+// Sends record batches whose header contradicts their records, and decompression bombs. Any batch that the
+// broker accepts must leave the partition readable from start to end.
 import { compress } from '@moldau/protocol/compression/compression.ts';
 import { codecId, type CodecName } from '@moldau/protocol/compression/codec.ts';
 import {
@@ -23,7 +23,7 @@ import { shuffled } from '../attacked-api.ts';
 import { createTopic, produceBatch } from '../fill-topic.ts';
 
 const CODECS: readonly CodecName[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd'];
-/** What the topic asks for decides which way a batch takes through the broker. */
+/** Each topic config sends batches down a different code path. */
 const TOPICS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   plain: {},
   compacted: { 'cleanup.policy': 'compact' },
@@ -31,17 +31,20 @@ const TOPICS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   stamped: { 'message.timestamp.type': 'LogAppendTime' },
 };
 const MAX_INT32 = 2 ** 31 - 1;
-/** Records of the batches that unpack to much: 7 bytes each. */
+/** Number of records in a decompression bomb. Each has 7 bytes. */
 const MANY = 4_000_000;
 
-/** The records' bytes and what the header says of them. */
+/** The encoded records and what the header claims about them. */
 interface Lie {
   readonly records: Uint8Array;
   readonly count: number;
   readonly lastOffsetDelta?: number;
 }
 
-/** Length 6, no attributes, no timestamp delta, this offset delta, key of no bytes, value null, no headers. All below 128: a byte each. */
+/**
+ * A record with length 6, no attributes, timestamp delta 0, an empty key, a null value and no headers. Each
+ * varint is one byte.
+ */
 const record = (offsetDelta: number): number[] => [2 * 6, 0, 0, 2 * offsetDelta, 0, 1, 0];
 const three = Uint8Array.from([0, 1, 2].flatMap(record));
 
@@ -103,7 +106,7 @@ async function lies(
   await arena.judge({ api: 'Produce', where: `batches that lie, ${topic}` });
 }
 
-/** A batch of 28 MB in some 100 KB, to many partitions at once. */
+/** Sends a batch of about 100 KB that decompresses to 28 MB, to many partitions concurrently. */
 async function bomb(arena: Arena, topic: string, configs: Readonly<Record<string, string>>): Promise<void> {
   const deed: Deed = { api: 'Produce', where: `a small batch of many records, ${topic}` };
   const batch = batchOf({ records: Buffer.alloc(7 * MANY, Uint8Array.from(record(0))), count: MANY }, 'zstd');
@@ -140,7 +143,10 @@ function batchOf({ records, count, lastOffsetDelta = count - 1 }: Lie, codec: Co
   return bytes;
 }
 
-/** As a consumer reads, batch after batch; undefined: it comes to the end. */
+/**
+ * Reads the partition as a consumer does. Returns the first problem, or undefined if it reaches the high
+ * watermark.
+ */
 async function unreadable(client: WireClient, topic: string, partition: number): Promise<string | undefined> {
   const partitions = [newFetchPartition({ partition, fetchOffset: 0, partitionMaxBytes: 1_000_000 })];
   const topics = [newFetchTopic({ topic, partitions })];

@@ -1,5 +1,5 @@
-// Many connections at once, each with the largest request that there is, and then they stay, or leave: what the broker keeps of each (a fetch session, a
-// member, an answer) adds up.
+// Sends very large requests on many connections concurrently. Whatever the broker retains for each (a fetch
+// session, a member, a response) adds up.
 import type { Arena } from '../arena.ts';
 import type { Attack } from '../attack.ts';
 import { apiName, everyApiFirst, shuffled } from '../attacked-api.ts';
@@ -9,9 +9,9 @@ import { plausibleRequest, type Shape } from '../plausible-request.ts';
 import { arraysIn } from '../request-shape.ts';
 
 const CONNECTIONS = 12;
-/** All arrays with the first number of elements, then all with the second. */
+/** All arrays are tried with the first size, then with the second. */
 const ELEMENTS = [50_000, 300_000] as const;
-/** Of one request: all together take about a second of the loopback. */
+/** Maximum size of one request. Sending all of them over loopback takes about a second. */
 const MOST_BYTES = 20 * 2 ** 20;
 const PATIENCE_MS = 20_000;
 

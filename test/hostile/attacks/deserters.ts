@@ -1,4 +1,5 @@
-// Connections that vanish: in the middle of a request, right behind it, or with answers on the way. Nothing of them may stay.
+// Resets connections during a request, immediately after it, or while responses are in flight. The broker
+// must release all their resources.
 import type { Arena } from '../arena.ts';
 import type { Attack } from '../attack.ts';
 import { Connection } from '../connection.ts';
@@ -9,9 +10,9 @@ import { openFiles } from '../process-figures.ts';
 const AT_A_TIME = 20;
 const ROUNDS = 5;
 const MOST_ELEMENTS = 3000;
-/** How long the broker has to notice, in ms. */
+/** Time allowed for the broker to close its side. */
 const NOTICE_MS = 10_000;
-/** Segments and the like that it may have opened meanwhile. */
+/** Allowance for segments and other files that the broker opens in the meantime. */
 const OTHER_FILES = 100;
 
 export const deserters: Attack = {

@@ -1,5 +1,5 @@
-// Frames that are begun and not ended: their senders say how much will come, send some of it, and then a byte now and then. What they have sent takes memory,
-// and the room that all clients share for requests.
+// Slowloris: declares a large frame, sends part of it, and then sends one byte at a time. The partial frames
+// occupy the request memory that all clients share.
 import type { Arena } from '../arena.ts';
 import type { Attack } from '../attack.ts';
 import { Connection } from '../connection.ts';
@@ -7,13 +7,13 @@ import { Connection } from '../connection.ts';
 /** Within socket.request.max.bytes. */
 const PROMISED_BYTES = 100_000_000;
 const PIECE = Buffer.alloc(1_000_000);
-/** As many connections at a time, and how much each of them sends. */
+/** Number of concurrent connections, and how much each sends. */
 const ROUNDS = [
   { connections: 3, megabytes: 90 },
   { connections: 20, megabytes: 90 },
   { connections: 500, megabytes: 0 },
 ];
-/** A piece that the broker does not take within this, in ms, is the last. */
+/** A connection stops sending if the broker does not accept a chunk within this time. */
 const TAKEN_MS = 1000;
 const DRIPS = 10;
 const DRIP_MS = 200;
@@ -50,7 +50,7 @@ async function drip(arena: Arena, { connections, megabytes }: (typeof ROUNDS)[0]
   }
   for (let times = 0; times < DRIPS; times++) {
     await new Promise((resolve) => setTimeout(resolve, DRIP_MS));
-    // Behind what was not taken they would only lie in our own memory.
+    // Skip the blocked connections, whose bytes would only queue up in this process.
     for (const connection of sending) void connection.send(PIECE.subarray(0, 1));
   }
   const amount = `${connections} connections, ${megabytes} MB of ${PROMISED_BYTES / 1e6} MB each`;

@@ -1,4 +1,4 @@
-// Handshakes that are almost right: of TLS and of each way to log in, with bytes turned, cut off, repeated or made up.
+// Sends corrupted TLS and SASL handshakes, with bytes that are flipped, truncated, repeated or random.
 import { Duplex } from 'node:stream';
 import { connect } from 'node:tls';
 import { mutateFrame, randomBytes } from '../../fuzz/mutate-frame.ts';
@@ -7,7 +7,7 @@ import type { Attack } from '../attack.ts';
 import { Connection } from '../connection.ts';
 import { handshake, says } from '../login-frames.ts';
 
-/** Of one attempt. */
+/** Connections per attempt. */
 const CONNECTIONS = 500;
 const AT_ONCE = 50;
 const PATIENCE_MS = 200;
@@ -51,14 +51,16 @@ async function spoiled(arena: Arena, hello: Buffer): Promise<void> {
   await arena.judge(deed);
 }
 
-/** One of its messages is spoiled, and those behind it follow all the same. */
+/** Returns a SASL exchange with one corrupted message. The later messages are still sent. */
 function spoiledLogin({ random }: Arena): readonly Buffer[] {
   const login = LOGINS[random(LOGINS.length)] as readonly Buffer[];
   const at = random(login.length);
   return login.map((frame, index) => (index === at ? mutateFrame(frame, random) : frame));
 }
 
-/** A record of TLS has its length in its fourth and fifth byte, which stays right most of the time: what is inside is to be read. */
+/**
+ * Corrupts a ClientHello but keeps the five-byte TLS record header, so that the broker parses the content.
+ */
 function spoiledHello({ random }: Arena, hello: Buffer): readonly Buffer[] {
   const bytes = Buffer.from(hello);
   for (let count = 1 + random(8); count > 0; count--) bytes[5 + random(bytes.length - 5)] = random(256);
@@ -66,7 +68,7 @@ function spoiledHello({ random }: Arena, hello: Buffer): readonly Buffer[] {
   return [bytes, randomBytes(random, random(2000))];
 }
 
-/** What a client of TLS begins with. */
+/** Captures a real TLS ClientHello. */
 function clientHello(): Promise<Buffer> {
   return new Promise((resolve) => {
     const wire = new Duplex({

@@ -1,5 +1,5 @@
-// Clients that ask for much and read nothing of it, or little at a time. What they have not read must not lie in the broker's memory; and who is slow, but
-// honest, gets all that was asked for.
+// Clients that request a lot of data and read it slowly or not at all. Unread responses must not accumulate
+// in the broker's memory, and a slow but well-behaved client must still receive its response.
 import {
   fetchRequest,
   newFetchPartition,
@@ -20,11 +20,11 @@ const PARTITIONS = 50;
 const MB_EACH = 1;
 const DEAF = 40;
 const FETCH_VERSION = 12;
-/** Requests of one connection that never reads. */
+/** Requests per non-reading connection. */
 const PIPELINED = 300;
-/** What the deaf are given, in ms: time enough to lay all answers out in memory. */
+/** Long enough for the broker to build all responses, if it buffered them. */
 const WAIT_MS = 3000;
-/** 64 KB at a time, so long apart: 6 MB a second. */
+/** Reading 64 KB at this interval is about 6 MB/s. */
 const SIP_MS = 10;
 const PATIENCE_MS = 10_000;
 
@@ -71,7 +71,7 @@ async function deafPipelines(arena: Arena): Promise<void> {
   for (const connection of all) connection[Symbol.dispose]();
 }
 
-/** Sends, as far as the broker takes it, and reads nothing. */
+/** Sends as much as the broker accepts, and never reads. */
 async function ask(arena: Arena, frames: readonly Uint8Array[]): Promise<Connection> {
   const connection = await Connection.open(arena.broker.port);
   connection.stopReading();
@@ -79,7 +79,7 @@ async function ask(arena: Arena, frames: readonly Uint8Array[]): Promise<Connect
   return connection;
 }
 
-/** All partitions whole, beginning with another one each time: no two answers are the same bytes. */
+/** Fetches all partitions in full. The partition order is rotated, so that no two responses are identical. */
 function fetchAll(first: number): Uint8Array {
   const partitions = Array.from({ length: PARTITIONS }, (_, index) =>
     newFetchPartition({ partition: (first + index) % PARTITIONS, partitionMaxBytes: 2 ** 31 - 1 }),

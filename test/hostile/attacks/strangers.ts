@@ -1,5 +1,5 @@
-// Who has no password: connections to the listener that asks for a login which never finish it, each stuck at another point, and log-ins that fail, as many
-// as the broker takes.
+// Unauthenticated clients on the SASL listener: connections that stall at different points of the exchange,
+// and a flood of wrong passwords.
 import { LOGIN_MS } from '@moldau/broker/server/client-session.ts';
 import type { Arena } from '../arena.ts';
 import type { Attack } from '../attack.ts';
@@ -10,10 +10,13 @@ const UNFINISHED = 1000;
 const FAILED_LOGINS = 500;
 const ROUNDS = 20;
 const AT_ONCE = 100;
-/** Passwords that come from one address are looked at one after the other, which takes long on a busy machine. Then the broker ends what is no log-in yet. */
+/**
+ * The broker verifies the passwords from one address sequentially, which is slow on a busy machine. Wait
+ * until its own authentication timeout.
+ */
 const PATIENCE_MS = LOGIN_MS;
 
-/** What is sent before the silence: nothing, half a frame, and so on until one message is missing. */
+/** The prefixes after which a connection stalls, from nothing to all messages but the last. */
 const BEGINNINGS: readonly (readonly Uint8Array[])[] = [
   [],
   [handshake('PLAIN').subarray(0, 9)],

@@ -1,5 +1,5 @@
-// Every API in every version, and each field in it that is no array: numbers at both ends of their range, strings and bytes of every allowed length. Such a
-// request is answered, if only with an error.
+// Sends extreme values in every non-array field of every API version: minimum and maximum numbers, and
+// strings and bytes of boundary lengths. Each request must get a response, which may be an error.
 import type { Value } from '../../../packages/protocol/gen/interpreter.ts';
 import type { FieldSchema, PrimitiveName } from '../../../packages/protocol/gen/schema.ts';
 import type { ApiCodecs } from '../../fuzz/random-request.ts';
@@ -11,23 +11,26 @@ import { exchange } from '../exchange.ts';
 import { plausibleRequest } from '../plausible-request.ts';
 import { fieldsIn, type FieldPath } from '../request-shape.ts';
 
-/** Codecs take safe integers only: this one is written, and what is meant is put in its place. */
+/**
+ * The codecs accept only safe integers. This placeholder is encoded and then overwritten with the intended
+ * int64.
+ */
 const MARK = 0x1234_5678_9abc;
 const MARK_BYTES = Buffer.from('0000123456789abc', 'hex');
 const INT64 = ['8000000000000000', 'ffffffffffffffff', '0020000000000000', '7fffffffffffffff'];
 
-/** Kafka's strings have a length of 16 bits, whatever the version writes in front of them. */
+/** Kafka limits a string's length to 16 bits, even in versions that encode the length as a varint. */
 const STRINGS = [0, 1, 249, 250, 32_767];
 const BYTES = [0, 1, 17, 1_000_000];
 const PATIENCE_MS = 5000;
-/** What these say is how long the broker may wait, or for what. */
+/** Fields that can legitimately delay the response. */
 const MAKES_WAIT = /WaitMs$|minBytes|TimeoutMs$/i;
-/** Acks 0 asks for no answer. */
+/** A Produce request with acks=0 gets no response. */
 const WITHOUT_ANSWER = 'Produce.acks';
 
 interface Extreme {
   readonly value: Value;
-  /** Eight bytes in hex instead of the mark. */
+  /** Eight bytes in hex that replace the placeholder. */
   readonly int64?: string;
   readonly said: string;
 }
@@ -83,7 +86,7 @@ function frameWith(
     given: (path) => (path === target ? value : undefined),
   });
   if (int64 === undefined) return frame;
-  // Not there: an array around it is null or empty.
+  // The field is absent if an enclosing array is null or empty.
   const at = Buffer.from(frame.buffer, frame.byteOffset, frame.length).indexOf(MARK_BYTES);
   if (at < 0) return undefined;
   frame.set(Buffer.from(int64, 'hex'), at);

@@ -1,27 +1,33 @@
-// What Kafka's own DumpLogSegments says of files: complaints, and the records it read.
+// Runs Kafka's DumpLogSegments on log files and collects its errors and the records that it read.
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import type { ToolRunner } from '../java/tool-runner.ts';
 
 const READ_BY_KAFKA = /\.(log|index|timeindex|txnindex|snapshot)$/;
-/** Every way in which the tool says that something is wrong, but for offsets that do not follow on each other. */
+/** Matches all of the tool's error messages except those about non-consecutive offsets. */
 const COMPLAINT = /isvalid: false|Exception|Found |mismatch|out of order|corrupt|invalid bytes/i;
-/** Told of every segment that does not begin at offset 0 (after -1), and of the gaps that compaction leaves. */
+/**
+ * Printed for every segment that does not start at offset 0 (as following -1), and for gaps left by
+ * compaction.
+ */
 const NOT_CONSECUTIVE = /^Non-consecutive offsets in (.+)$/;
 const FOLLOWED = /^ +(-?\d+) is followed by (\d+)$/;
 const COMPACTED = /^(compacted|__consumer_offsets|__transaction_state)-\d+$/;
 const RECORD = /^\| offset: (\d+) \w+: (-?\d+) keySize: (-?\d+) .*? key: (.*?)(?: payload: |$)/;
 
 export interface KafkasView {
-  /** Files that were read. */
+  /** Number of files read. */
   readonly files: number;
   readonly complaints: readonly string[];
-  /** `topic-partition offset timestamp key` of each record that is no marker, as `AdoptTool read` sums keys up. */
+  /**
+   * `topic-partition offset timestamp key` for each non-control record. Keys are hashed as in `AdoptTool
+   * read`.
+   */
   readonly records: ReadonlySet<string>;
 }
 
-/** Lets Kafka's tool read every file of the partitions below `logs` that it knows. */
+/** Runs DumpLogSegments on every supported file in the partition directories under `logs`. */
 export async function dumpWithKafka(tools: ToolRunner, logs: string): Promise<KafkasView> {
   const files = readdirSync(logs, { withFileTypes: true })
     .filter((entry) => entry.isDirectory() && /-\d+$/.test(entry.name))

@@ -1,11 +1,11 @@
-// A server in Java that this suite runs as a process: it has started once it logs so, and what it logged last is shown when it does not.
+// Runs a Java server as a child process and detects its startup from its log.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { Changing, until } from '../deadline.ts';
 
-/** How much of what a server logged is kept, in characters. */
+/** Number of log characters kept for error messages. */
 const KEPT = 2000;
-/** A JVM on a machine that is busy takes its time. */
+/** Generous, because a JVM starts slowly on a busy machine. */
 const START_MS = 120_000;
 
 export class JavaServer {
@@ -18,8 +18,8 @@ export class JavaServer {
   }
 
   /**
-   * Resolves when it logs, on stderr, a line that holds `started`. Rejects when it ends before.
-   * @param name what errors call it
+   * Resolves when a line on stderr contains `started`. Rejects if the server exits first.
+   * @param name the server's name in error messages
    */
   static async start(
     name: string,
@@ -58,7 +58,7 @@ export class JavaServer {
     return server;
   }
 
-  /** `SIGTERM`: an orderly stop. `SIGKILL`: none. */
+  /** Stops the server: gracefully with SIGTERM, or abruptly with SIGKILL. */
   async end(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
     this.#child.kill(signal);
     await this.#ended;

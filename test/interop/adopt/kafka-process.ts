@@ -1,4 +1,5 @@
-// A real Kafka of this suite's own: one node that is broker and controller, on free ports, over a folder that stays when it ends.
+// Runs a real single-node Kafka (combined broker and controller) on free ports. Its directory is kept after
+// it stops.
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePort } from '../moldau-process.ts';
@@ -9,7 +10,7 @@ const CLUSTER_ID = 'adoptadoptadoptadoptag';
 const SERVER = 'kafka.server.KafkaRaftServer';
 const LOGGING = 'org.slf4j.simpleLogger';
 
-/** What a node has to do with that is the only one, and that nobody waits for. */
+/** Configs for a single node without startup or cleanup delays. */
 export const NODE_SETTINGS: readonly string[] = [
   'offsets.topic.replication.factor=1',
   'offsets.topic.num.partitions=4',
@@ -35,15 +36,15 @@ export class KafkaProcess {
     this.#server = server;
   }
 
-  /** The log directory of a node that was started with `folder`. */
+  /** Returns the log dir of a node that was started with `directory`. */
   static logDir(folder: string): string {
     return join(folder, 'data');
   }
 
   /**
-   * Starts the node, formatting its folder first when it is new; resolves when it says that it has started.
-   * @param further settings as `key=value`, over those of this suite
-   * @param formatting further arguments of the format tool, such as `--standalone`
+   * Starts the node and resolves once it is running. Formats the directory first if it is new.
+   * @param extraConfigs `key=value` configs that override the defaults
+   * @param formatArgs additional arguments for the format tool, such as `--standalone`
    */
   static async start(
     kafka: KafkaInstallation,
@@ -71,7 +72,7 @@ export class KafkaProcess {
     return new KafkaProcess(bootstrap, server);
   }
 
-  /** `SIGTERM`: an orderly stop. `SIGKILL`: none. */
+  /** Stops the node: gracefully with SIGTERM, or abruptly with SIGKILL. */
   end(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
     return this.#server.end(signal);
   }

@@ -1,12 +1,14 @@
-// Folders change hands, both ways:
+// Tests log directory compatibility in both directions.
 //
-//   Kafka -> Moldau    a real Kafka is filled (every codec, several segments, transactions, a compacted and a trimmed topic, commits of groups) and killed;
-//                      its folder is adopted, and a client must see in Moldau exactly what it saw in Kafka. Then Kafka recovers, stops in order, and the
-//                      folder is adopted again, this time by links; producers go on writing there
-//   Moldau -> Kafka    Moldau is filled the same way; Kafka's own DumpLogSegments reads every file that both know, of this folder and of the adopted one,
-//                      and must find the records that were produced and nothing to complain about
+// Kafka to Moldau: fills a real Kafka (every codec, several segments, transactions, a compacted topic, a
+// truncated topic, offset commits), kills it and adopts its log dir. A client must read exactly the same data
+// from Moldau. Kafka then recovers and shuts down cleanly. The log dir is adopted again with hard links, and
+// producers continue writing to it.
 //
-// Alone: node test/interop/adopt/run-adopt.ts
+// Moldau to Kafka: fills Moldau in the same way. Kafka's DumpLogSegments reads every shared file format in
+// that directory and in the adopted one. It must find the produced records and report no errors.
+//
+// To run it separately: node test/interop/adopt/run-adopt.ts
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
@@ -20,13 +22,16 @@ import { dumpWithKafka } from './dump-log-segments.ts';
 import { KafkaProcess, type KafkaInstallation } from './kafka-process.ts';
 
 export interface AdoptSuiteResult {
-  /** Lines that a client saw of the adopted folders, and files that Kafka's tool read. */
+  /**
+   * Number of lines that a client read from the adopted directories. `files` counts the files that Kafka's
+   * tool read.
+   */
   readonly lines: number;
   readonly files: number;
   readonly failures: string[];
 }
 
-/** Throws a MissingTool where there is no JDK or Maven. */
+/** @throws MissingToolError if a JDK or Maven is not installed */
 export async function runAdoptSuite(): Promise<AdoptSuiteResult> {
   const kafka = await installTool(await installKafka());
   const folder = mkdtempSync(join(tmpdir(), 'moldau-adopt-'));
@@ -83,7 +88,7 @@ class AdoptSuite implements AdoptSuiteResult {
     await this.#adopt(source, killed, []);
     await this.#compare(tools, 'adopted after a SIGKILL', killed, seen);
 
-    // It recovers, and stops in order.
+    // Let Kafka recover and shut down cleanly.
     await this.#withKafka(source, 'SIGTERM', () => Promise.resolve());
     const linked = join(this.#folder, 'linked');
     await this.#adopt(source, linked, ['--link']);
@@ -98,7 +103,7 @@ class AdoptSuite implements AdoptSuiteResult {
 
   async #ownFiles(tools: ToolRunner): Promise<void> {
     const data = join(this.#folder, 'own');
-    // The compacted topic has been cleaned long before it is read, as in the Kafka above.
+    // Compact the topic well before it is read, as on Kafka.
     const moldau = await startMoldau(['--data', data, '--set', 'log.cleaner.backoff.ms=200']);
     let seen: string[];
     try {
@@ -110,7 +115,7 @@ class AdoptSuite implements AdoptSuiteResult {
     await this.#dump(tools, 'a folder of Moldau', data, seen);
   }
 
-  /** Runs Kafka over `folder` while `work` goes on, and ends it like that; a failure of `work` leaves none behind. */
+  /** Runs Kafka on `directory` during `work`, then stops it with `signal`. Kills it if `work` fails. */
   async #withKafka<T>(
     folder: string,
     signal: 'SIGTERM' | 'SIGKILL',
@@ -141,7 +146,7 @@ class AdoptSuite implements AdoptSuiteResult {
     await runCommand(process.execPath, [...command, ...places, ...flags], { cwd: root });
   }
 
-  /** A client must see in the adopted folder what it saw in Kafka. */
+  /** Checks that a client reads the same data from the adopted directory as from Kafka. */
   async #compare(
     tools: ToolRunner,
     what: string,
@@ -149,7 +154,7 @@ class AdoptSuite implements AdoptSuiteResult {
     expected: readonly string[],
     then: (bootstrap: string) => Promise<void> = () => Promise.resolve(),
   ): Promise<void> {
-    // What is compared must not be cleaned meanwhile.
+    // Disable compaction, which would change the data during the comparison.
     const moldau = await startMoldau(['--data', data, '--set', 'log.cleaner.enable=false']);
     try {
       const found = await this.#tool(tools, 'read', moldau.bootstrap);
@@ -166,7 +171,7 @@ class AdoptSuite implements AdoptSuiteResult {
     }
   }
 
-  /** Kafka's tool must find in the files what a client saw, and nothing wrong. */
+  /** Checks that DumpLogSegments finds every record that the client read, and reports no errors. */
   async #dump(tools: ToolRunner, what: string, data: string, seen: readonly string[]): Promise<void> {
     const view = await dumpWithKafka(tools, join(data, 'logs'));
     this.files += view.files;
@@ -192,7 +197,7 @@ class AdoptSuite implements AdoptSuiteResult {
     return lines;
   }
 
-  /** A JVM that runs the tools of one branch, one after the other. */
+  /** Runs `work` with a dedicated JVM for Kafka's tools. */
   async #withTools(work: (tools: ToolRunner) => Promise<void>): Promise<void> {
     const jvm = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Xmx256m'];
     const quiet = '-Dorg.slf4j.simpleLogger.defaultLogLevel=off';

@@ -1,4 +1,4 @@
-// An InteropClient made of agent processes: one for admin and producing, one more for each member of a group.
+// An InteropClient backed by agent processes: one for admin calls and producing, and one per group member.
 import type { Codec, InteropClient, JoinOptions, Member, RowRange } from '../client.ts';
 import type { Row } from '../dataset.ts';
 import { rowsFile } from '../rows-file.ts';
@@ -8,7 +8,7 @@ import { AgentProcess } from './agent-process.ts';
 
 export interface AgentClientOptions {
   readonly name: string;
-  /** Starts the agent; the bootstrap address is its last argument. */
+  /** The command that starts the agent, including the bootstrap address. */
   readonly command: readonly string[];
   readonly codecs: Readonly<Record<Codec, true | string>>;
   readonly notOffered?: Readonly<Record<string, string>>;

@@ -1,27 +1,28 @@
-// What an agent (a small program around one client library, in the library's language) and the suite say to each other, a JSON
-// object a line:
+// The protocol between the suite and an agent, which is a small program that wraps one client library. Each
+// message is one line of JSON:
 //
-//   agent's first line         {"event":"ready","version":"2.2.4"}
-//   suite -> agent (stdin)     {"id":1,"op":"createTopic","topic":"t","partitions":3}
-//   agent -> suite (stdout)    {"id":1,"result":null}   or   {"id":1,"error":"why"}
-//   after "join", any time     {"event":"record","partition":0,"offset":5,"timestamp":1700000000000,"key":"k","value":"v","headers":{"h":"x"}}
-//                              {"event":"assigned","partitions":[0,1,2]}    all it has now, after every change
-//                              {"event":"failed","error":"why"}             the consumer gave up
+//   agent's first line        {"event":"ready","version":"2.2.4"}
+//   suite -> agent (stdin)    {"id":1,"op":"createTopic","topic":"t","partitions":3}
+//   agent -> suite (stdout)   {"id":1,"result":null}   or   {"id":1,"error":"reason"}
+//   any time after "join"     {"event":"record","partition":0,"offset":5,"timestamp":1700000000000,
+//                              "key":"k","value":"v","headers":{"h":"x"}}
+//                             {"event":"assigned","partitions":[0,1,2]}   full assignment, on every change
+//                             {"event":"failed","error":"reason"}         fatal consumer error
 //
-// Operations are those of `AgentOperations`; each is answered when it is done. The end of stdin ends the agent. An agent writes
-// nothing else to stdout; stderr is shown when something fails.
+// `AgentOperations` lists the operations. The agent responds to each when it completes, and exits when stdin
+// closes. It writes nothing else to stdout. Its stderr is shown on failure.
 import type { Codec } from '../client.ts';
 
 export interface AgentOperations {
   createTopic(args: { topic: string; partitions: number }): Promise<null>;
   partitionCount(args: { topic: string }): Promise<number>;
   addPartitions(args: { topic: string; total: number }): Promise<null>;
-  /** Rows `from` to `to` (exclusive) of `file`, a `Row` a line; answered when all are acknowledged. */
+  /** Produces rows `from` to `to` (exclusive) of the rows file. Responds when all are acknowledged. */
   produce(args: { topic: string; codec: Codec; file: string; from: number; to: number }): Promise<null>;
-  /** Partition (as text) to offset. */
+  /** Returns offsets keyed by partition. */
   offsetsForTime(args: { topic: string; timestamp: number }): Promise<Record<string, number>>;
   committed(args: { group: string; topic: string }): Promise<Record<string, number>>;
-  /** `startAt`: partition (as text) to the offset to start from. At most one join per agent process. */
+  /** `startAt` holds start offsets keyed by partition. An agent process can join only once. */
   join(args: {
     topic: string;
     group: string;

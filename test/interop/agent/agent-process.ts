@@ -1,4 +1,4 @@
-// A running agent: starts the program, pairs answers with operations, collects what its consumer reports.
+// A running agent. Matches responses to operations and collects the consumer's events.
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { Changing, DeadlineError, PATIENCE_MS, until } from '../deadline.ts';
@@ -31,7 +31,7 @@ export class AgentProcess {
     this.#child.stderr.on('data', (bytes: Buffer) => {
       this.#stderr = (this.#stderr + bytes.toString()).slice(-4000);
     });
-    this.#child.stdin.on('error', () => {}); // its end is told by 'close'
+    this.#child.stdin.on('error', () => {}); // the 'close' event reports the exit
     this.#ended = new Promise((resolve) => {
       const end = (why: string): void => {
         const failure = new Error(`agent ${args[0] ?? program}: ${why}. ${this.#stderr}`.trim());
@@ -45,14 +45,14 @@ export class AgentProcess {
     });
   }
 
-  /** Starts the agent; resolves when it has said that it is ready. */
+  /** Starts the agent and resolves when it is ready. */
   static async start(command: readonly string[]): Promise<AgentProcess> {
     const agent = new AgentProcess(command);
     await until([agent.changing], 'the agent to be ready', () => agent.version !== '');
     return agent;
   }
 
-  /** Carries out one operation. Rejects with the agent's reason, when it dies, or after the usual patience. */
+  /** Runs one operation. Rejects if the agent reports an error, exits or times out. */
   ask<O extends Operation>(op: O, args: Parameters<AgentOperations[O]>[0]): ReturnType<AgentOperations[O]> {
     const id = this.#nextId++;
     const answer = new Promise((resolve, reject) => {
@@ -72,7 +72,7 @@ export class AgentProcess {
     return answer as ReturnType<AgentOperations[O]>;
   }
 
-  /** Asks it to end and waits; one that does not is killed. */
+  /** Closes stdin and waits for the agent to exit. Kills it after five seconds. */
   async end(): Promise<void> {
     this.#leaving = true;
     this.#child.stdin.end();

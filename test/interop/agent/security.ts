@@ -1,9 +1,9 @@
-// How an agent gets in at a listener that is locked: its last argument, as JSON. Names of files are those of PEM.
+// An agent's TLS and SASL options, passed as JSON in its last argument. All files are PEM.
 
 export interface Security {
-  /** Whose certificates are trusted. */
+  /** Path of the trusted CA certificates. */
   readonly ca: string;
-  /** The client's own certificate and its key: one file has both. */
+  /** Paths of the client certificate and key. One file contains both. */
   readonly cert?: string;
   readonly key?: string;
   readonly sasl?: PasswordLogin | TokenLogin;
@@ -13,7 +13,7 @@ export interface PasswordLogin {
   readonly mechanism: 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512';
   readonly username: string;
   readonly password: string;
-  /** They are the id and the secret of one. */
+  /** Whether the username and password are the ID and HMAC of a delegation token. */
   readonly delegationToken?: true;
 }
 

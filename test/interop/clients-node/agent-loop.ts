@@ -1,4 +1,5 @@
-// The part that the JavaScript agents share: lines in, one operation at a time each, lines out. See ../agent/agent-messages.ts.
+// Code shared by the JavaScript agents: the request loop and offset tracking. See
+// `test/interop/agent/agent-messages.ts` for the protocol.
 import { createInterface } from 'node:readline';
 import type { AgentEvent, AgentOperations } from '../agent/agent-messages.ts';
 
@@ -11,12 +12,12 @@ export function tell(event: AgentEvent): void {
   process.stdout.write(`${JSON.stringify(event)}\n`);
 }
 
-/** Serves the operations until stdin ends, then exits. */
+/** Serves the operations until stdin closes, then exits. */
 export function serveAgent(version: string, operations: AgentOperations): void {
   const lines = createInterface({ input: process.stdin });
   lines.on('line', (line) => {
     const order = JSON.parse(line) as Order;
-    // Which arguments an order has is up to its sender: the suite, whose types say so.
+    // The suite's types guarantee that the arguments match the operation.
     const operation = operations[order.op] as unknown as (args: Order) => Promise<unknown>;
     operation(order).then(
       (result) => process.stdout.write(`${JSON.stringify({ id: order.id, result })}\n`),
@@ -27,7 +28,7 @@ export function serveAgent(version: string, operations: AgentOperations): void {
   tell({ event: 'ready', version });
 }
 
-/** An error's message, its code and its causes, in one line. */
+/** Formats an error's message, code and causes on one line. */
 export function reason(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const { code, errors } = error as { code?: string; errors?: unknown[] };

@@ -1,4 +1,4 @@
-// What a member has handed out, to commit it when it leaves: for every partition that it still has, the offset behind the last.
+// Tracks the next offset of each assigned partition, so that the member can commit when it leaves.
 import type { ReceivedRecord } from '../client.ts';
 import { tell } from './agent-loop.ts';
 
@@ -11,7 +11,7 @@ export class Delivered {
     this.#topic = topic;
   }
 
-  /** Sets the partitions the member has now; what was delivered of others is no longer its to commit. */
+  /** Sets the current assignment and drops the offsets of revoked partitions. */
   assign(partitions: readonly number[]): readonly number[] {
     this.#assigned = new Set(partitions);
     for (const partition of this.#next.keys())

@@ -1,4 +1,5 @@
-// The folder of the JavaScript clients and the data set: a package of its own, so that the project itself never depends on them.
+// Installs the JavaScript clients and the data set. They are in a separate package, so that the project does
+// not depend on them.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { here, installOnce } from '../cache-folder.ts';
@@ -7,7 +8,7 @@ import { runCommand } from '../run-command.ts';
 
 export const clientsNode: string = join(here, 'clients-node');
 
-/** Installs what the lock file names; a no-op when that has been done. */
+/** Installs the lock file's packages, unless they are already installed. */
 export async function installClientsNode(): Promise<void> {
   const modules = join(clientsNode, 'node_modules');
   const npm = needCommand(['npm'], 'install the JavaScript clients');

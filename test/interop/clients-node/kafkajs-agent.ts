@@ -1,5 +1,5 @@
-// The kafkajs agent: `node kafkajs-agent.ts HOST:PORT [SECURITY]`. Its codecs but gzip come by plugin, as its documentation shows; zstd's is
-// Node's own.
+// The KafkaJS agent: `node kafkajs-agent.ts HOST:PORT [SECURITY]`. Codecs other than gzip are registered as
+// plugins, as the KafkaJS documentation describes. zstd uses Node's built-in implementation.
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { zstdCompressSync, zstdDecompressSync } from 'node:zlib';
@@ -51,7 +51,7 @@ const kafka = new Kafka({
 });
 const admin = kafka.admin();
 const adminReady = admin.connect();
-/** Records to a `send`: several batches for each partition, as an application would make them. */
+/** Records per `send`. This gives each partition several batches, as in a real application. */
 const SEND_RECORDS = 1000;
 
 let consumer: Consumer | undefined;
@@ -61,7 +61,8 @@ let commits = false;
 const operations: AgentOperations = {
   async createTopic({ topic, partitions }) {
     await adminReady;
-    // Without waitForLeaders, which fails on a broker that has not learnt of the topic yet, as Kafka's may for a moment.
+    // Disable waitForLeaders. It fails if a broker does not know the topic yet, which can happen briefly on
+    // Kafka.
     const topics = [{ topic, numPartitions: partitions }];
     const created = await admin.createTopics({ topics, waitForLeaders: false });
     if (!created) throw new Error(`${topic} was there already`);

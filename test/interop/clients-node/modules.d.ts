@@ -1,5 +1,5 @@
-// What of the foreign clients' APIs the agents use. Declared here rather than taken from their own types, so that the project
-// type-checks on a clone where this package was never installed; the agents running at all proves that it is true.
+// Declares the parts of the third-party clients' APIs that the agents use, so that the project type-checks
+// without those packages installed. Running the agents verifies the declarations.
 
 declare module 'kafkajs' {
   export interface Headers {

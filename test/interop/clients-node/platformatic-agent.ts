@@ -1,4 +1,4 @@
-// The @platformatic/kafka agent: `node platformatic-agent.ts HOST:PORT`. All five codecs are its own.
+// The @platformatic/kafka agent: `node platformatic-agent.ts HOST:PORT`. All five codecs are built in.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -138,7 +138,7 @@ const operations: AgentOperations = {
   },
 };
 
-// Its package.json is not among its exports: read it as a file.
+// The package does not export its package.json, so read it as a file.
 const manifest = join(import.meta.dirname, 'node_modules', '@platformatic', 'kafka', 'package.json');
 const { version } = JSON.parse(readFileSync(manifest, 'utf8')) as { version: string };
 serveAgent(version, operations);

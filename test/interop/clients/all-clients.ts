@@ -1,6 +1,8 @@
-// The clients, in the order of the table. To add one: a file beside this one with a ClientSource, and its name here. If the
-// client is a library, write an agent in its language (see ../agent/agent-messages.ts) and use `startAgentClient`; if it is a
-// command-line tool, implement InteropClient directly, as kcat.ts does.
+// The third-party clients, in the order of the result table.
+//
+// To add a client, export a ClientFactory and list it in `allClients`. For a library, write an agent in its
+// language (see `test/interop/agent/agent-messages.ts`) and use `startAgentClient`. For a command-line tool,
+// implement InteropClient directly, as kcat.ts does.
 import type { ClientSource } from '../client.ts';
 import { confluentKafkaPython } from './confluent-kafka-python.ts';
 import { franzGo } from './franz-go.ts';

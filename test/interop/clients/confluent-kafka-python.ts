@@ -1,4 +1,4 @@
-// confluent-kafka for Python: the current librdkafka, in a virtual environment of its own.
+// confluent-kafka for Python, which wraps the current librdkafka.
 import { join } from 'node:path';
 import { startAgentClient } from '../agent/agent-client.ts';
 import { securityArguments } from '../agent/security.ts';
@@ -6,7 +6,10 @@ import { here } from '../cache-folder.ts';
 import type { SecuredSource } from '../client.ts';
 import { pythonWith } from '../python-environment.ts';
 
-/** Installs it if need be, with kafka-python, and gives the Python that has both; throws a MissingTool without Python. */
+/**
+ * Installs confluent-kafka and kafka-python if necessary, and returns the path of the interpreter.
+ * @throws MissingToolError if Python is not installed
+ */
 export function installConfluentKafka(): Promise<string> {
   return pythonWith('python', join(here, 'python', 'requirements.txt'));
 }

@@ -1,4 +1,4 @@
-// franz-go, the Go client: a program of ours around it, built into the cache folder.
+// franz-go, the Go client. Its agent is built into the cache directory.
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { startAgentClient } from '../agent/agent-client.ts';

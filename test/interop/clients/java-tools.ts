@@ -1,4 +1,4 @@
-// Kafka's own command-line tools, so its Java producer, consumer and admin client as many operate them.
+// Kafka's command-line tools, which exercise the Java producer, consumer and admin client.
 import type { ClientSource, Codec, InteropClient, JoinOptions, Member, RowRange } from '../client.ts';
 import type { Row } from '../dataset.ts';
 import { javaScenarios } from '../java/java-scenarios.ts';
@@ -96,7 +96,8 @@ class JavaToolsClient implements InteropClient {
   async join(options: JoinOptions): Promise<Member> {
     const { topic, group, commits, startAt } = options;
     if (startAt !== undefined) {
-      // The console consumer seeks only in one partition; the groups tool moves a group's offsets to a time instead.
+      // The console consumer can seek in only one partition, so reset the group's offsets to the timestamp
+      // instead.
       const moment = new Date(startAt.timestamp).toISOString().replace('Z', '');
       const reset = ['--reset-offsets', '--to-datetime', moment, '--execute'];
       await this.#tools.run('groups', ['--group', group, '--topic', topic, ...reset]);
@@ -119,7 +120,10 @@ class JavaToolsClient implements InteropClient {
   }
 }
 
-/** A record (`CreateTime:1700000000000 Partition:0 Offset:5 row:5,source:x KEY VALUE`, by tabs), or the rebalance logger's line. */
+/**
+ * Parses a tab-separated record (`CreateTime:1700000000000 Partition:0 Offset:5 row:5,source:x KEY VALUE`) or
+ * a rebalance log line.
+ */
 function understand(line: string): Said {
   const [time, partition, offset, headers = '', key = '', ...value] = line.split('\t');
   if (time !== undefined && offset?.startsWith('Offset:') === true) {

@@ -1,4 +1,5 @@
-// kafkajs, the most used JavaScript client.
+// The client libraries that are driven through an agent process: KafkaJS, @platformatic/kafka,
+// confluent-kafka for Python, and franz-go.
 import { join } from 'node:path';
 import { startAgentClient } from '../agent/agent-client.ts';
 import { securityArguments } from '../agent/security.ts';

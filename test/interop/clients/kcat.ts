@@ -1,5 +1,6 @@
-// kcat (once kafkacat), the command-line tool on librdkafka, from the system's package: an older librdkafka than Python's
-// wheel. It produces, consumes, lists metadata and queries offsets; it has no admin requests: those are made through kafkajs.
+// kcat (formerly kafkacat) from the system package, which uses an older librdkafka than the Python wheel. It
+// produces, consumes, lists metadata and queries offsets. It has no admin commands, so those go through
+// KafkaJS.
 import { spawnSync } from 'node:child_process';
 import type { ClientSource, Codec, InteropClient, JoinOptions, Member, RowRange } from '../client.ts';
 import { SOURCE } from '../dataset.ts';
@@ -12,7 +13,7 @@ import { StreamingMember, type Said } from '../streaming-member.ts';
 import { kafkajs } from './kafkajs.ts';
 
 const NO_ADMIN = 'kcat has no admin requests';
-/** A record a line. The fields but the value cannot hold a tab; headers are `name=value,...`. */
+/** One record per line. Only the value may contain a tab. Headers are `name=value,...`. */
 const FORMAT = '%p\\t%o\\t%T\\t%h\\t%k\\t%s\\n';
 
 export const kcat: ClientSource = {
@@ -30,7 +31,7 @@ export const kcat: ClientSource = {
   },
 };
 
-/** As root on a Debian system the package is installed; its name differs from release to release. */
+/** Installs the Debian package, which requires root. The package name differs between releases. */
 async function installPackage(): Promise<string> {
   if (process.getuid?.() !== 0 || findCommand(['apt-get']) === undefined) {
     throw new MissingTool('no kcat on the PATH, and no apt-get to install it as root');
@@ -45,7 +46,7 @@ async function installPackage(): Promise<string> {
       });
       return findCommand(['kcat', 'kafkacat']) ?? name;
     } catch {
-      // The other name may be there.
+      // Try the other package name.
     }
   }
   throw new MissingTool('neither kcat nor kafkacat can be installed by apt-get');
@@ -74,7 +75,7 @@ class KcatClient implements InteropClient {
     this.#admin = admin;
   }
 
-  /** kcat gives the same headers to all records of a run. */
+  /** kcat sets the same headers on all records of one invocation. */
   headersOf(): Readonly<Record<string, string>> {
     return { source: SOURCE };
   }
@@ -119,7 +120,7 @@ class KcatClient implements InteropClient {
 
   async join(options: JoinOptions): Promise<Member> {
     const { topic, group, commits, startAt } = options;
-    // Its group mode cannot seek; reading from a moment on is a mode of its own, without a group.
+    // kcat cannot seek in group mode. Reading from a timestamp is a separate mode without a group.
     const mode =
       startAt === undefined ? ['-G', group, topic] : ['-C', '-t', topic, '-o', `s@${startAt.timestamp}`];
     const settings = [
@@ -150,7 +151,7 @@ class KcatClient implements InteropClient {
   }
 }
 
-/** A record as FORMAT has it, or `% Group g rebalanced (memberid m): assigned: t [0], t [1]`. */
+/** Parses a record in FORMAT, or `% Group g rebalanced (memberid m): assigned: t [0], t [1]`. */
 function understand(line: string): Said {
   const [partition, offset, timestamp, headers = '', key, ...value] = line.split('\t');
   if (key !== undefined) {

@@ -1,4 +1,4 @@
-// @platformatic/kafka, the newer JavaScript client, with codecs and protocol code of its own.
+// @platformatic/kafka, a newer JavaScript client with its own codecs and protocol implementation.
 import { join } from 'node:path';
 import { startAgentClient } from '../agent/agent-client.ts';
 import { FEATURES, type ClientSource } from '../client.ts';

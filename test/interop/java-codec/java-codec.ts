@@ -1,12 +1,12 @@
 /**
- * Proof of the codecs against Kafka's own: for every message and version, random messages made and encoded by Java decode
- * here and encode to the same bytes again, and random messages made here likewise there.
+ * Checks Moldau's codecs against Kafka's. For every message and version, random messages encoded by one side
+ * must be decoded and re-encoded to the same bytes by the other.
  *
- *   here                              JavaCodec.java, one process
- *   "make one of version 7"  ------>  bytes by Kafka's codec  ------>  decode, encode: the same bytes?
- *   our bytes                ------>  decode, encode          ------>  the same bytes?
+ *   this process                        JavaCodec.java
+ *   "generate one of version 7" ------> encode          ------> decode, encode: same bytes?
+ *   encode                      ------> decode, encode  ------> same bytes?
  *
- * Alone: node test/interop/java-codec/java-codec.ts [--seed N]
+ * To run it separately: node test/interop/java-codec/java-codec.ts [--seed N]
  */
 
 import { spawn } from 'node:child_process';
@@ -20,23 +20,23 @@ import { needCommand } from '../missing-tool.ts';
 import { runCommand } from '../run-command.ts';
 
 export interface JavaCodecResult {
-  /** (API, version) pairs whose request and response went both ways. */
+  /** Number of (API, version) pairs whose request and response were checked in both directions. */
   readonly pairs: number;
-  /** (record layout or header, version) pairs likewise. */
+  /** Number of (record layout or header, version) pairs checked. */
   readonly layouts: number;
-  /** Messages that were compared. */
+  /** Number of messages compared. */
   readonly messages: number;
-  /** Differences, at most one for each message, version and direction. */
+  /** At most one difference per message, version and direction. */
   readonly failures: string[];
 }
 
-/** Random messages of each message and version, in each direction. */
+/** Random messages per message type, version and direction. */
 const RUNS = 20;
 
 interface Probe {
   readonly under: CodecUnderTest;
   readonly version: number;
-  /** The bytes that Java is to send back; undefined when Java makes the message. */
+  /** The bytes that Java must send back. Undefined if Java generates the message. */
   readonly sent: Uint8Array | undefined;
   readonly seed: number;
 }
@@ -82,7 +82,7 @@ function probesOf(under: CodecUnderTest, seed: number): Probe[] {
   );
 }
 
-/** What is wrong with Java's answer, or undefined. */
+/** Describes what is wrong with Java's response. Returns undefined if it is correct. */
 function judge({ under: { codec }, version, sent }: Probe, answer: Buffer | undefined): string | undefined {
   if (answer === undefined) return 'Java gave no answer';
   const bytes = answer.subarray(1);
@@ -107,7 +107,7 @@ function hex(bytes: Uint8Array): string {
   return text.length > 200 ? `${text.slice(0, 200)}... (${bytes.length} bytes)` : text;
 }
 
-/** The frame that JavaCodec.java describes. */
+/** Encodes a request frame in the format that JavaCodec.java documents. */
 function encodeProbe({ under, version, sent, seed }: Probe): Buffer {
   const name = Buffer.from(under.codec.name);
   const head = Buffer.alloc(4 + 1 + 2);
@@ -129,7 +129,7 @@ async function askJava(frames: readonly Buffer[]): Promise<Buffer[]> {
   const output: Buffer[] = [];
   const ended = new Promise<void>((resolve, reject) => {
     child.stdout.on('data', (bytes: Buffer) => output.push(bytes));
-    child.stdin.on('error', () => {}); // A process that ended early is noticed by its exit status.
+    child.stdin.on('error', () => {}); // The exit status reports an early exit.
     child.on('error', reject);
     child.on('close', (code) => (code === 0 ? resolve() : reject(new Error(`JavaCodec ended with ${code}`))));
   });
@@ -143,7 +143,7 @@ async function askJava(frames: readonly Buffer[]): Promise<Buffer[]> {
   return answers;
 }
 
-/** Fetches the jars and compiles JavaCodec.java, unless that was done before; returns the class path. */
+/** Downloads the jars and compiles JavaCodec.java if necessary. Returns the class path. */
 async function compileJava(): Promise<string> {
   const pom = join(import.meta.dirname, 'pom.xml');
   const source = join(import.meta.dirname, 'JavaCodec.java');
@@ -163,7 +163,7 @@ async function compileJava(): Promise<string> {
       'dependency:copy-dependencies',
       `-DoutputDirectory=${join(folder, 'jars')}`,
     ]);
-    // Java 17 takes the locale's encoding for a source's, and a bare machine's is ASCII.
+    // Java 17 reads sources in the locale's encoding, which is ASCII on a minimal machine.
     await runCommand(compiler, ['-encoding', 'UTF-8', '-d', classes, '-cp', classPath, source]);
   });
   return classPath;

@@ -1,10 +1,13 @@
-// Record batches against Kafka's own Java classes, both ways:
+// Checks record batches against Kafka's Java classes in both directions.
 //
-//   ours -> Java   a segment file of random batches in every codec and shape is read by Java's MemoryRecords (CRC checked, every
-//                  record decompressed) and must come out as the records that the batches were built from; Kafka's DumpLogSegments must find it valid too
-//   Java -> ours   batches that Java's MemoryRecordsBuilder writes from a random seed must come out as Java itself reads them
+// Moldau to Java: Java's MemoryRecords reads a segment of random batches in every codec and shape. It checks
+// the CRCs and must return the original records. Kafka's DumpLogSegments must also report the segment as
+// valid.
 //
-// The jars come from Maven Central by pom.xml; KAFKA_DIST, a folder with them in its lib/, is taken instead when set.
+// Java to Moldau: Java's MemoryRecordsBuilder writes random batches. Moldau must read the same records as
+// Java does.
+//
+// The jars come from Maven Central (pom.xml), or from $KAFKA_DIST/lib if that variable is set.
 
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,12 +28,12 @@ const FIRST_OFFSET = 2 ** 33;
 const folder = import.meta.dirname;
 
 export interface JavaRecordsResult {
-  /** Batches and records compared. */
+  /** Number of batches and records compared. */
   readonly checks: number;
   readonly failures: string[];
 }
 
-/** Throws a MissingTool where there is no Java (or no Maven, unless KAFKA_DIST is set). */
+/** @throws MissingToolError if Java is not installed, or if Maven is not installed and KAFKA_DIST is unset */
 export async function runJavaRecords(seed: number = Date.now() % 2 ** 31): Promise<JavaRecordsResult> {
   const java = needCommand(['java'], 'compare record batches with those of Kafka');
   const classPath = await kafkaClassPath();
@@ -91,7 +94,7 @@ function lines(text: string): string[] {
   return text.trimEnd().split('\n');
 }
 
-/** Line by line; reports the first that differs. Returns how many were compared. */
+/** Compares line by line and records the first difference. Returns the number of matching lines. */
 function compare(
   what: string,
   ours: readonly string[],
@@ -108,7 +111,7 @@ function compare(
   return length;
 }
 
-/** What Kafka's own tool says of a segment: every batch valid, every record there, no complaint. */
+/** Checks that DumpLogSegments reports every batch as valid, lists every record and prints no errors. */
 function checkDump(dump: string, batches: readonly Uint8Array[], seed: number, failures: string[]): number {
   const valid = dump.match(/^baseOffset: .* isvalid: true/gm)?.length ?? 0;
   const records = dump.match(/^\| offset: /gm)?.length ?? 0;
@@ -126,7 +129,7 @@ function checkDump(dump: string, batches: readonly Uint8Array[], seed: number, f
 
 const bytes: fc.Arbitrary<Uint8Array> = fc.oneof(
   fc.uint8Array({ maxLength: 60 }),
-  // Compressible, and at times larger than a block of snappy or lz4.
+  // Compressible, and sometimes larger than a snappy or lz4 block.
   fc.tuple(fc.uint8Array({ minLength: 1, maxLength: 9 }), fc.nat(20_000)).map(([part, times]) => {
     const whole = new Uint8Array(part.length * times);
     for (let at = 0; at < whole.length; at += part.length) whole.set(part, at);
@@ -173,11 +176,11 @@ const batchOptions: fc.Arbitrary<BatchOptions & { records: NewRecord[] }> = fc
 
 interface WrittenBatch {
   readonly bytes: Uint8Array;
-  /** A line for each record that went in, as it must come out. */
+  /** The expected output line of each record. */
   readonly records: readonly string[];
 }
 
-/** Batches with offsets that follow on each other, a marker now and then. */
+/** Generates batches with consecutive offsets. Each transactional batch is followed by a marker. */
 function randomBatches(seed: number): WrittenBatch[] {
   const result: WrittenBatch[] = [];
   let baseOffset = FIRST_OFFSET;

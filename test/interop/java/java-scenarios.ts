@@ -1,4 +1,5 @@
-// What only the command-line tools show: each asks for more than one API and prints what an operator reads.
+// Scenarios for Kafka's command-line tools. Each tool uses several APIs, and the scenarios check the output
+// that an operator sees.
 import assert from 'node:assert/strict';
 import { parseOffsets } from './parse-offsets.ts';
 import type { Scenario, ScenarioContext } from '../scenario.ts';
@@ -6,7 +7,7 @@ import { newTopic } from '../scenarios/create-topic.ts';
 import { readAll } from '../scenarios/read-all.ts';
 import type { JavaTools } from './tools.ts';
 
-/** Records in these scenarios: their number is not the point. */
+/** Records per scenario. The exact number does not matter. */
 const COUNT = 500;
 
 export function javaScenarios(tools: JavaTools): readonly Scenario[] {
@@ -16,7 +17,10 @@ export function javaScenarios(tools: JavaTools): readonly Scenario[] {
   ];
 }
 
-/** A topic's setting is changed, shown by both tools, refused when invalid, taken back; the broker shows its own; a topic goes. */
+/**
+ * Alters, describes and deletes a topic config, checks that an invalid value is rejected, describes the
+ * broker's configs, and deletes the topic.
+ */
 async function configs(context: ScenarioContext, tools: JavaTools): Promise<void> {
   const topic = await newTopic(context, 'configured');
   const entity = ['--entity-type', 'topics', '--entity-name', topic];
@@ -49,7 +53,7 @@ async function configs(context: ScenarioContext, tools: JavaTools): Promise<void
   assert.ok(!left.split('\n').includes(topic), `${topic} is still listed after its deletion`);
 }
 
-/** A group is listed, described, moved, and deleted; the log's ends are shown. */
+/** Lists, describes, resets and deletes a group, and checks the log start and end offsets. */
 async function groups(context: ScenarioContext, tools: JavaTools): Promise<void> {
   const { client, name } = context;
   const topic = await newTopic(context, 'grouped');

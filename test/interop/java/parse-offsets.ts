@@ -1,6 +1,7 @@
-// What kafka-get-offsets prints.
-
-/** `topic:partition:offset` a line; no offset where the partition has no such record. */
+/**
+ * Parses the output of kafka-get-offsets, which has one `topic:partition:offset` per line. A missing offset
+ * becomes -1.
+ */
 export function parseOffsets(text: string): Map<number, number> {
   const found = text.matchAll(/^[^:\s]+:(\d+):(-?\d*)$/gm);
   return new Map(

@@ -1,4 +1,4 @@
-// The JVM that runs one tool after the other; see ToolRunner.java.
+// A JVM that runs Kafka's tools sequentially. See ToolRunner.java.
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { DeadlineError, PATIENCE_MS } from '../deadline.ts';
@@ -10,7 +10,7 @@ interface Answer {
 
 export class ToolRunner {
   readonly #child: ChildProcessWithoutNullStreams;
-  /** Those waiting for an answer, in the order of their orders. */
+  /** Pending runs, in request order. */
   readonly #waiting: { resolve(answer: Answer): void; reject(error: Error): void }[] = [];
   readonly #ended: Promise<void>;
   #stderr = '';
@@ -24,7 +24,7 @@ export class ToolRunner {
     child.stderr.on('data', (bytes: Buffer) => {
       this.#stderr = (this.#stderr + bytes.toString()).slice(-2000);
     });
-    child.stdin.on('error', () => {}); // its end is told by 'close'
+    child.stdin.on('error', () => {}); // the 'close' event reports the exit
     this.#ended = new Promise((resolve) => {
       const end = (how: string): void => {
         for (const waiting of this.#waiting.splice(0))
@@ -36,11 +36,11 @@ export class ToolRunner {
     });
   }
 
-  /** Runs one tool (a class name) and gives what it printed. Rejects with that when it fails or takes too long. */
+  /** Runs the tool with this class name and returns its output. Rejects if the tool fails or times out. */
   async run(tool: string, args: readonly string[], input: string): Promise<string> {
     const { status, output } = await new Promise<Answer>((resolve, reject) => {
       const timer = setTimeout(() => {
-        // What the tool hangs in cannot be told apart from the next order: the JVM is of no more use.
+        // A late response would be matched to the next request, so the JVM cannot be reused.
         this.#child.kill('SIGKILL');
         reject(new DeadlineError(`${tool} ${args.join(' ')}: not done within ${PATIENCE_MS / 1000} s`));
       }, PATIENCE_MS);

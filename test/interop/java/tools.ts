@@ -1,4 +1,4 @@
-// Kafka's own command-line tools, as its distribution has them: fetched by Maven into the cache folder.
+// Kafka's command-line tools, downloaded by Maven into the cache directory.
 import { delimiter, join } from 'node:path';
 import { cacheFolder, here, installOnce } from '../cache-folder.ts';
 import { needCommand } from '../missing-tool.ts';
@@ -19,14 +19,17 @@ const TOOLS = {
 } as const;
 const CONSOLE_CONSUMER = 'org.apache.kafka.tools.consumer.ConsoleConsumer';
 
-/** The one logger that is on: its lines on stderr tell of rebalances, of which the console consumer itself says nothing. */
+/** The only enabled logger. It reports rebalances on stderr, which the console consumer does not print. */
 const REBALANCES = 'org.apache.kafka.clients.consumer.internals.ConsumerRebalanceListenerInvoker';
 const LOGGING = 'org.slf4j.simpleLogger';
 
-/** One compiler, one collector thread: of all these tools do, starting costs most. */
+/** Use one JIT tier and one GC thread, because startup dominates the tools' run time. */
 const JVM = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Xshare:auto', '-Xmx256m'];
 
-/** Kafka with all of its tools, the broker among them. Installs it if need be; throws a MissingTool without a JDK or Maven. */
+/**
+ * Installs Kafka's broker and tools if necessary.
+ * @throws MissingToolError if a JDK or Maven is not installed
+ */
 export async function installKafka(
   version = KAFKA_VERSION,
 ): Promise<{ readonly java: string; readonly classPath: string }> {
@@ -66,12 +69,15 @@ export class JavaTools {
     this.#runner = new ToolRunner(java, [`-D${LOGGING}.defaultLogLevel=off`, ...JVM, '-cp', classPath]);
   }
 
-  /** Installs the tools if need be; throws a MissingTool without a JDK or Maven. */
+  /**
+   * Installs the tools if necessary.
+   * @throws MissingToolError if a JDK or Maven is not installed
+   */
   static async install(bootstrap: string, version = KAFKA_VERSION): Promise<JavaTools> {
     return new JavaTools(await installKafka(version), version, bootstrap);
   }
 
-  /** Runs a tool to its end and gives what it printed. */
+  /** Runs a tool to completion and returns its output. */
   run(tool: keyof typeof TOOLS, args: readonly string[], input: string = ''): Promise<string> {
     // Kafka 4.4 moved ConfigCommand to the tools package.
     const isOld = tool === 'configs' && this.version.startsWith('4.3.');
@@ -82,7 +88,10 @@ export class JavaTools {
     );
   }
 
-  /** The arguments of `java` for a console consumer, which is a process of its own: it must be possible to kill it. */
+  /**
+   * Returns the `java` arguments for a console consumer. It runs as a separate process so that it can be
+   * killed.
+   */
   consoleConsumer(args: readonly string[]): string[] {
     const logs = [`-D${LOGGING}.defaultLogLevel=off`, `-D${LOGGING}.log.${REBALANCES}=info`];
     return [

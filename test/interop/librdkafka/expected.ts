@@ -1,17 +1,21 @@
-// What is to be expected of librdkafka's own tests: what Apache Kafka gives, less what Moldau does not claim yet (later.ts).
+// The expected results of librdkafka's tests: Apache Kafka's results, minus the tests that need features that
+// Moldau does not support yet.
 import type { GroupProtocol } from '../options.ts';
 import { LATER, type LaterTest } from './later.ts';
 
 export interface Expectation {
   readonly test: string;
-  /** `default`, or `noautocreate`: the broker makes no topics by itself. */
+  /** `default`, or `noautocreate` for a broker with automatic topic creation disabled. */
   readonly scenario: string;
-  /** `pass`: as with Kafka. `not-settled`: Kafka skips it, fails it, or gives now this, now that; it is run, and its outcome is shown. */
+  /**
+   * `pass`: the test passes on Kafka. `unreliable`: it is skipped, fails or is flaky on Kafka, so its result
+   * is only printed.
+   */
   readonly kafka: 'pass' | 'not-settled';
   readonly later: LaterTest | undefined;
 }
 
-/** A line of the suite's runner: `PASS|FAIL|SKIP|TIMEOUT name seconds subtests-passed`. */
+/** An output line of the test runner: `PASS|FAIL|SKIP|TIMEOUT name seconds subtests-passed`. */
 export interface TestResult {
   readonly state: string;
   readonly test: string;
@@ -20,10 +24,10 @@ export interface TestResult {
 }
 
 /**
- * @param expectedKafka expected-kafka.txt: `name CLASSIC CONSUMER subtests # note`
- * @param tests tests.txt: `name scenario [known-issue]`
- * @param protocol of the two that Kafka was asked with; share groups know neither, and are left out of the second
- * @param notYet what Moldau does not claim
+ * @param expectedKafka the content of expected-kafka.txt: `name CLASSIC CONSUMER subtests # note`
+ * @param tests the content of tests.txt: `name scenario [known-issue]`
+ * @param protocol selects the result column; share group tests run only with `classic`
+ * @param deferredTests the tests that need unsupported features
  */
 export function parseExpected(
   expectedKafka: string,
@@ -54,24 +58,24 @@ function rows(text: string): string[][] {
     .map((line) => line.trim().split(/\s+/));
 }
 
-/** Undefined for a line of another kind. */
+/** Returns undefined if the line is not a result. */
 export function parseResult(line: string): TestResult | undefined {
   const [state = '', test = '', seconds, subtestsPassed] = line.split(' ');
   if (!/^(PASS|FAIL|SKIP|TIMEOUT)$/.test(state)) return undefined;
   return { state, test, seconds: Number(seconds), subtestsPassed: Number(subtestsPassed) };
 }
 
-/** It is worth running: all of it or its beginning has to pass, or it is not known. */
+/** Whether the test should run. A deferred test runs only if some of its subtests must already pass. */
 export function isDue({ later }: Expectation): boolean {
   return later === undefined || later.subtestsBefore > 0;
 }
 
-/** It has to pass, as far as it has to. */
+/** Whether the test must pass, in full or up to its first deferred subtest. */
 export function isExpected(expectation: Expectation): boolean {
   return expectation.kafka === 'pass' && isDue(expectation);
 }
 
-/** It passes, as far as it has to. */
+/** Whether the result meets the expectation. */
 export function isMet({ later }: Expectation, { state, subtestsPassed }: TestResult): boolean {
   return state === 'PASS' || (later !== undefined && subtestsPassed >= later.subtestsBefore);
 }

@@ -1,11 +1,13 @@
-// What librdkafka's tests need and Moldau does not have yet, by name of test. A feature that comes takes its lines away, and from then on
-// Kafka's results are the target.
+// The tests that need features that Moldau does not support yet. Remove an entry when its feature is
+// implemented.
 
 export interface LaterTest {
   readonly test: string;
-  /** The feature that it needs. */
+  /** The missing feature. */
   readonly needs: string;
-  /** How many of its subtests come before the first that needs it, and have to pass already; 0: the test is not run. */
+  /**
+   * Number of subtests before the first that needs the feature. They must pass. If 0, the test does not run.
+   */
   readonly subtestsBefore: number;
 }
 

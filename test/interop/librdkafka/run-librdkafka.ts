@@ -1,9 +1,9 @@
-// librdkafka's own tests against Moldau: `npm run test:interop -- --librdkafka`. The tests, how to build them and what Apache
-// Kafka gives are not part of this repository: the folder ../shared beside it (or MOLDAU_SHARED) has them. Takes about half an hour
-// with two at a time, so it is no part of the default run.
+// `npm run test:interop -- --librdkafka`: runs librdkafka's test suite against Moldau. The tests, their build
+// and Kafka's results are in ../shared (or MOLDAU_SHARED), not in this repository. A run takes about half an
+// hour with two jobs, so it is not part of the default run.
 //
-// Many of these tests have time limits of their own and may fail on a busy machine: what fails is run once more, and the report
-// says which tests needed that.
+// Many tests have their own timeouts and can fail on a busy machine. Failed tests are retried once, and the
+// report lists them.
 import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,7 +21,7 @@ import {
   type TestResult,
 } from './expected.ts';
 
-/** What the suite's README asks of the broker. */
+/** The broker configs that the suite's README requires. */
 const SETTINGS = [
   'num.partitions=4',
   'group.initial.rebalance.delay.ms=500',
@@ -31,23 +31,26 @@ const SETTINGS = [
   'allow.everyone.if.no.acl.found=true',
 ];
 
-/** By scenario, what is added to that. */
+/** The additional config of each scenario. */
 const SCENARIOS: Readonly<Record<string, string>> = {
   default: 'auto.create.topics.enable=true',
   noautocreate: 'auto.create.topics.enable=false',
 };
 
-/** For one test. The longest, 0113, takes about ten minutes, nearly all of it waiting. */
+/** Timeout per test. The longest, 0113, takes about ten minutes and mostly waits. */
 const LIMIT_SECONDS = '900';
 
 interface Outcome {
   readonly expectation: Expectation;
   readonly result: TestResult;
-  /** It did not pass at first. */
+  /** Whether the test was retried. */
   readonly again: boolean;
 }
 
-/** Runs them and prints what differs from expectation. Resolves to the exit status: 1 when a test fails that should pass. */
+/**
+ * Runs the tests and prints unexpected results. Returns the exit status, which is 1 if a required test
+ * failed.
+ */
 export async function runLibrdkafka(options: InteropOptions): Promise<number> {
   const suite = join(process.env['MOLDAU_SHARED'] ?? join(root, '..', 'shared'), 'conformance', 'librdkafka');
   if (!existsSync(join(suite, 'run'))) {
@@ -68,7 +71,10 @@ export async function runLibrdkafka(options: InteropOptions): Promise<number> {
   return report(expected, chosen, outcomes) && orderly ? 0 : 1;
 }
 
-/** All that are due, or those asked for by number or name. A broker that is not ours has the settings of one scenario only. */
+/**
+ * Selects the tests requested by number or name, or else all runnable tests. An external broker supports only
+ * the default scenario.
+ */
 function isChosen(expectation: Expectation, { tests, bootstrap }: InteropOptions): boolean {
   if (bootstrap !== undefined && expectation.scenario !== 'default') return false;
   if (tests === undefined) return isDue(expectation);
@@ -77,7 +83,7 @@ function isChosen(expectation: Expectation, { tests, bootstrap }: InteropOptions
     .some((asked) => asked === expectation.test || asked === expectation.test.slice(0, 4));
 }
 
-/** Resolves to whether Moldau lived through it and stopped in an orderly way. */
+/** Returns whether Moldau stayed up and shut down cleanly. */
 async function runScenario(
   suite: string,
   scenario: string,
@@ -138,7 +144,7 @@ async function runTests(run: string, args: string[], tests: readonly Expectation
   return results;
 }
 
-/** Prints what it comes to. False when a test fails, or was not run, that should pass. */
+/** Prints the report. Returns false if a required test failed or did not run. */
 function report(
   expected: readonly Expectation[],
   chosen: readonly Expectation[],

@@ -1,5 +1,5 @@
-// A topic grows from 3 to 6 partitions under a running consumer: new records reach the new partitions, and the consumer finds
-// them by itself (or, with a client that never looks, the group's next member does).
+// Grows a topic from 3 to 6 partitions while a consumer is running. New records must reach the new
+// partitions, and the consumer must discover them. If the client cannot, a new member must.
 import assert from 'node:assert/strict';
 import { FEATURES } from '../client.ts';
 import { askUntil } from '../deadline.ts';
@@ -8,7 +8,7 @@ import { distinct, verifyRecords } from '../verify.ts';
 import { newTopic } from './create-topic.ts';
 import { untilMembers } from './read-all.ts';
 
-/** How many of the records come before the new partitions. */
+/** Number of records produced before the partitions are added. */
 const BEFORE = 2000;
 
 export const addPartitions: Scenario = {

@@ -1,4 +1,4 @@
-// The scenarios, in the order of the table.
+// The scenarios that every client runs. `allScenarios` lists them in the order of the result table.
 import type { Scenario } from '../scenario.ts';
 import { addPartitions } from './add-partitions.ts';
 import { commitAndResume, readAgain } from './commit-and-resume.ts';

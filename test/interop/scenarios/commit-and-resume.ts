@@ -1,8 +1,8 @@
-// A group reads everything and commits; its second consumer gets only what came later. Another group then reads all again
-// from offset 0.
+// A group reads all records and commits. Its next consumer must receive only newer records. A different group
+// must read everything again from offset 0.
 //
-// The later records are produced before the second consumer joins: had it started too early in a partition, an old record
-// would come before the new ones of that partition, and be seen.
+// The newer records are produced before the second consumer joins. If it resumed too early, it would
+// therefore receive an old record first, and the check would fail.
 import assert from 'node:assert/strict';
 import { FEATURES, type ReceivedRecord } from '../client.ts';
 import type { Scenario } from '../scenario.ts';
@@ -10,7 +10,7 @@ import { verifyDeliveryOrder, verifyRecords } from '../verify.ts';
 import { newTopic } from './create-topic.ts';
 import { readAll } from './read-all.ts';
 
-/** How many of the 10,000 the group reads before it commits. */
+/** Number of records that the group reads before it commits. */
 const FIRST = 9000;
 
 export const commitAndResume: Scenario = {
@@ -54,7 +54,7 @@ function sorted(offsets: ReadonlyMap<number, number>): [number, number][] {
   return [...offsets].filter(([, offset]) => offset >= 0).sort(([a], [b]) => a - b);
 }
 
-/** For each partition the offset behind its last record. */
+/** Returns the offset after the last record of each partition. */
 function ends(records: readonly ReceivedRecord[]): [number, number][] {
   const next = new Map<number, number>();
   for (const { partition, offset } of records)

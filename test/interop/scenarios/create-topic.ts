@@ -1,4 +1,4 @@
-// A topic of 3 partitions is created, and its metadata shows all 3.
+// Creates a topic with 3 partitions and checks its metadata.
 import { askUntil } from '../deadline.ts';
 import type { Scenario, ScenarioContext } from '../scenario.ts';
 
@@ -9,7 +9,7 @@ export const createTopic: Scenario = {
   },
 };
 
-/** Creates a topic of 3 partitions and waits until the client sees them. */
+/** Creates a topic with 3 partitions and waits until the client sees them. */
 export async function newTopic({ client, name }: ScenarioContext, what: string): Promise<string> {
   const topic = name(what);
   await client.createTopic(topic, 3);

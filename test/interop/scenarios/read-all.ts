@@ -1,9 +1,9 @@
-// The step most scenarios share: a member of a group reads until it has what is expected, checked, then leaves.
+// Steps shared by the scenarios.
 import type { Member, ReceivedRecord, JoinOptions } from '../client.ts';
 import { until } from '../deadline.ts';
 import type { ScenarioContext } from '../scenario.ts';
 
-/** Joins, waits for `count` records, leaves (committing if asked), and gives all that was delivered until then. */
+/** Joins, waits for `count` records and leaves, committing if requested. Returns all delivered records. */
 export async function readAll(
   context: ScenarioContext,
   options: JoinOptions,
@@ -15,7 +15,10 @@ export async function readAll(
   return member.received.records;
 }
 
-/** Waits until `condition` holds, looking again whenever one of the members changes. A failure shows what each of them has. */
+/**
+ * Waits until `condition` holds, re-checking it whenever a member changes. The error shows each member's
+ * progress.
+ */
 export function untilMembers(
   members: readonly Member[],
   what: string,

@@ -1,5 +1,5 @@
-// 10,000 keyed records with headers go in with one codec and come out in a group from the earliest offset: all, once, with
-// their content, each key's in order. One scenario for each codec.
+// Produces 10,000 keyed records with headers and consumes them in a group. Each must arrive once, unchanged
+// and in key order. There is one scenario per codec.
 import { CODECS, type Codec } from '../client.ts';
 import { NotOffered, type Scenario } from '../scenario.ts';
 import { verifyDeliveryOrder, verifyRecords } from '../verify.ts';

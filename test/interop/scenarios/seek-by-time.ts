@@ -1,5 +1,5 @@
-// ListOffsets by timestamp, and reading from there: for a moment in the middle of the records, each partition's offset is that
-// of its first record at or after it, wherever in a batch (and behind whatever compression) that lies.
+// Calls ListOffsets with a timestamp in the middle of the records, and reads from there. Each partition's
+// offset must be that of its first record at or after the timestamp, even inside a compressed batch.
 import assert from 'node:assert/strict';
 import type { ReceivedRecord } from '../client.ts';
 import type { Scenario } from '../scenario.ts';
@@ -12,7 +12,8 @@ export const seekByTime: Scenario = {
     const { client, rows, name } = context;
     const topic = await newTopic(context, 'time');
     const codec = client.codecs.gzip === true ? 'gzip' : 'none';
-    // Two producers one after the other: clients that cannot set timestamps get two different moments all the same.
+    // Use two producers in sequence, so that clients that cannot set timestamps still get at least two
+    // different ones.
     await client.produce(topic, codec, { from: 0, to: rows.length / 2 });
     await client.produce(topic, codec, { from: rows.length / 2, to: rows.length });
     const all = await readAll(context, { topic, group: name('time-all'), commits: false }, rows.length);
@@ -33,7 +34,7 @@ export const seekByTime: Scenario = {
   },
 };
 
-/** For each partition the earliest offset with that timestamp or a later one. */
+/** Returns each partition's first offset at or after the timestamp. */
 function firstSince(records: readonly ReceivedRecord[], moment: number): Map<number, number> {
   const first = new Map<number, number>();
   for (const { partition, offset, timestamp } of records) {

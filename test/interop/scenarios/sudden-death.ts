@@ -1,5 +1,5 @@
-// A second member joins and takes its share; then it dies by SIGKILL, without a word. The survivor is given all partitions, and
-// gets everything that the dead one had read and never committed: nothing is lost.
+// A second member joins, reads its partitions and is killed with SIGKILL. The survivor must be assigned all
+// partitions and receive every record that the killed member did not commit.
 import assert from 'node:assert/strict';
 import type { Scenario } from '../scenario.ts';
 import { distinct, verifyRecords } from '../verify.ts';

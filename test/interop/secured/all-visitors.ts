@@ -1,4 +1,5 @@
-// The clients that go in by every way: each writes a few records and reads them back.
+// The clients that are tested with every authentication method. Each writes a few records and reads them
+// back.
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from '@moldau/client';
@@ -39,7 +40,7 @@ const moldauClient: Visitor = {
   }),
 };
 
-/** An agent is told by its last argument how to get in. */
+/** Creates a probe from an agent, which receives its security options as its last argument. */
 function agentVisitor(
   name: string,
   start: (way: Way) => Promise<InteropClient>,

@@ -1,4 +1,5 @@
-// Kafka's Java client, by its own tools in one JVM: what the console producer writes, ConsumerPerformance counts.
+// Probes with Kafka's Java client. The console producer writes the records and ConsumerPerformance counts
+// them, in one JVM.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,9 +14,12 @@ import { RECORDS, type Visitor } from './visitor.ts';
 
 const COMMON = 'org.apache.kafka.common.security';
 const TOOLS = 'org.apache.kafka.tools';
-/** All that it does is short: what the best compiler costs does not come back. */
+/** The runs are too short for the optimizing compiler to pay off. */
 const JVM = ['-Xmx256m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
-/** The tools themselves give up after 1.5 s and 10 s, and end well without their records: too soon for a JVM's first handshake on a busy machine. */
+/**
+ * By default the tools time out after 1.5 s and 10 s and still exit with status 0. That is too short for a
+ * JVM's first handshake on a busy machine.
+ */
 const PATIENCE = String(PATIENCE_MS / 2);
 
 export const javaVisitor: Visitor = {

@@ -1,4 +1,4 @@
-// A Moldau with every way in that clients know: each version of TLS with each way to say who one is.
+// Starts a secured Moldau that offers every combination of TLS version and authentication method.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -19,7 +19,9 @@ export interface Way {
 export interface LockedBroker {
   readonly ways: readonly Way[];
   createTopics(names: readonly string[]): Promise<void>;
-  /** Resolves to what it said, if it has not lived through it all. */
+  /**
+   * Stops the broker. Resolves to a description of the failure if it did not stay up and shut down cleanly.
+   */
   stop(): Promise<string | undefined>;
 }
 
@@ -99,7 +101,7 @@ async function listenersOf(): Promise<readonly Listener[]> {
   );
 }
 
-/** The first listener is open; where it is says the command line. */
+/** The first listener is plaintext. The command line sets its address. */
 const settingsOf = (listeners: readonly Listener[]): readonly string[] => [
   `listeners=${['PLAINTEXT://:1', ...listeners.map(({ name, address }) => `${name}://${address}`)].join()}`,
   `listener.security.protocol.map=${[
@@ -120,7 +122,7 @@ const settingsOf = (listeners: readonly Listener[]): readonly string[] => [
   'group.initial.rebalance.delay.ms=0',
 ];
 
-/** One for alice, who has logged in for it. */
+/** Authenticates as alice and creates a delegation token for that user. */
 async function delegationToken(broker: string, ca: string): Promise<PasswordLogin> {
   const sasl = { mechanism: 'SCRAM-SHA-512', ...ALICE } as const;
   await using alice = connect({ brokers: [broker], tls: { ca }, sasl });

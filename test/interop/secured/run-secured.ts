@@ -1,4 +1,5 @@
-// `npm run test:interop -- --secured`: every client logs in by every mechanism over every version of TLS, writes and reads.
+// `npm run test:interop -- --secured`: every client authenticates with every mechanism over every TLS
+// version, then produces and consumes.
 import { installClientsNode } from '../clients-node/folder.ts';
 import { loadRows } from '../dataset.ts';
 import { isToleratedGap } from '../missing-tool.ts';

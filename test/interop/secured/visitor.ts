@@ -1,18 +1,20 @@
-// A client that goes in at every listener that is locked, writes a few records and reads them back.
+// A probe connects to a secured listener with one client, writes a few records and reads them back.
 import type { Way } from './locked-broker.ts';
 
 export const RECORDS = 10;
 
 export interface Visitor {
   readonly name: string;
-  /** Installs what is missing. @throws MissingTool */
+  /**
+   * Installs the client's dependencies.
+   * @throws MissingToolError
+   */
   prepare(): Promise<Visiting>;
 }
 
 export interface Visiting {
-  /** Whether the client knows delegation tokens. */
   readonly knowsTokens: boolean;
-  /** Resolves when the records are back from the topic, which is empty. */
+  /** Writes to the topic, which must be empty, and resolves once the records have been read back. */
   visit(way: Way, topic: string): Promise<void>;
   close?(): Promise<void>;
 }

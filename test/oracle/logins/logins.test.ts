@@ -1,4 +1,5 @@
-// Log-ins, right and wrong: whatever is shown, our answers are those of a real Kafka, and the connection of whoever is refused ends.
+// Compares valid and invalid authentication attempts with Kafka's recorded responses. A rejected client must
+// be disconnected.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,7 +14,10 @@ import { differences, readAnswers, type Answers } from '../kept-answers.ts';
 import { signers } from './signers.ts';
 import { tell } from './story.ts';
 
-/** Kafka refuses a name that SCRAM does not know at once. Ours asks for a proof all the same: nobody learns who exists. */
+/**
+ * Kafka rejects an unknown SCRAM user immediately. Moldau still sends a challenge, so that user names cannot
+ * be enumerated.
+ */
 const isNotMeant = ({ where, kafka }: Difference): boolean => where !== 'challenges' || kafka !== '';
 
 async function ourAnswers(folder: string): Promise<Answers> {

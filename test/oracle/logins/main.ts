@@ -1,4 +1,5 @@
-// `node tools/run.mjs test/oracle/logins/main.ts`: starts a real Kafka, tries every log-in that story.ts has, and keeps its answers in kafka-answers.txt.
+// `node tools/run.mjs test/oracle/authentication/main.ts`: runs the authentication scenario against a real
+// Kafka and records its responses in kafka-responses.txt.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,7 +16,7 @@ const { keys, jwt } = signers();
 const file = join(folder, 'keys.json');
 writeFileSync(file, keys);
 const url = pathToFileURL(file).href;
-// Its only way to learn which addresses Kafka may read.
+// Kafka reads the list of allowed URLs only from a system property.
 process.env['JAVA_TOOL_OPTIONS'] = `-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=${url}`;
 try {
   const answers = await askLockedKafka(

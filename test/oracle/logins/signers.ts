@@ -1,4 +1,4 @@
-// Who signs tokens for the log-ins of story.ts: one whose key the server knows, and a stranger.
+// Two JWT issuers for the authentication scenario: one that the server trusts and one that it does not.
 import { issuer } from '../../client/connection/token-issuer.ts';
 
 export function signers(): {

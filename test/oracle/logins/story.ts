@@ -1,5 +1,8 @@
-// Log-ins by each mechanism: right ones, and every kind of wrong one. What is compared is all that the client hears: codes, words, challenges, and whether
-// the connection is open afterwards.
+// The authentication scenario: valid attempts and every kind of invalid attempt, for each SASL mechanism. It
+// records everything that the client observes: error codes, messages, challenges, and whether the connection
+// stays open.
+//
+// The attempt names and field names are keys in kafka-responses.txt.
 import { pbkdf2Sync } from 'node:crypto';
 import { ask, type Asker } from '@moldau/broker/testing/ask.ts';
 import { authenticate, handshake, proofOf } from '@moldau/broker/testing/login-calls.ts';
@@ -21,15 +24,15 @@ import type { Doors } from '../doors.ts';
 import type { Answers } from '../kept-answers.ts';
 
 export interface LoginServer extends Pick<Doors, 'settle'> {
-  /** A connection to the listener that asks for a log-in. */
+  /** Opens a connection to the SASL listener. */
   readonly open: () => Promise<Asker>;
-  /** Time goes by. */
+  /** Lets the server's time advance. */
   readonly pass: (ms: number) => Promise<void>;
-  /** A signed token for `alice`; `stranger`: signed by somebody whom the server does not know. */
+  /** Returns a JWT for `alice`. With `untrusted`, it is signed by an unknown issuer. */
   readonly jwt: (lifetimeMs: number, stranger?: boolean) => string;
 }
 
-/** What the client says to the challenge before; of a log-in that stops early the rest is left out. */
+/** Computes the client's next message from the previous challenge. */
 type Said = (challenge: string) => string;
 
 interface Attempt {
@@ -47,7 +50,7 @@ const HASHES = { 'SCRAM-SHA-256': 'sha256', 'SCRAM-SHA-512': 'sha512' } as const
 const SCRAM = Object.keys(HASHES) as readonly (keyof typeof HASHES)[];
 const PASSWORD = 'a secret, =1';
 const SHORT_MS = 1000;
-/** By then a server has noticed that a token with `SHORT_MS` to live is over. */
+/** Long enough for the server to notice that a token with SHORT_LIFETIME_MS has expired. */
 const SURELY_OVER_MS = 5000;
 
 export async function tell(server: LoginServer): Promise<Answers> {
@@ -80,7 +83,7 @@ async function heard(client: Asker, mechanism: string, says: readonly Said[]): P
   return told.set('then', stays);
 }
 
-/** Nonces, salts and proofs differ each time. */
+/** Removes nonces, salts and proofs, which differ in every exchange. */
 const withoutSecrets = (challenge: string): string => challenge.replaceAll(/\b([rsv])=[^,]+/g, '$1=');
 
 async function attempts(server: LoginServer): Promise<readonly Attempt[]> {
@@ -183,7 +186,7 @@ function ofOauth(server: LoginServer): Attempt[] {
   const unsigned = Buffer.from('{"alg":"none"}').toString('base64url');
   return [
     logIn,
-    // Whoever has it may use it until it is over.
+    // A bearer token can be reused until it expires.
     { ...logIn, what: 'shown again' },
     shows('wrong', server.jwt(600_000, true)),
     shows('not signed', `${unsigned}.${payload}.`),

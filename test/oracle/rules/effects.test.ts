@@ -1,8 +1,11 @@
-// The ACL matrix, judged by effects. rules.test.ts compares responses with requests that change nothing. Here
-// every request would change something, and the broker's whole state is compared before and after it.
+// Tests the ACL matrix by its effects. `test/oracle/rules/rules.test.ts` compares the responses to requests
+// that change nothing. Here every request would change something, and the broker's whole state is compared
+// before and after it.
 //
-// In every round, a request on a permitted resource must have exactly its listed effects if the round grants the
-// permissions that Kafka documents for it, and none otherwise. The same request on a resource that no ACL names
+// In every round, a request on a permitted resource must have exactly its listed effects if the round grants
+// the
+// permissions that Kafka documents for it, and none otherwise. The same request on a resource that no ACL
+// names
 // must have no effect in any round, unless a cluster permission covers it.
 import assert from 'node:assert/strict';
 import test from 'node:test';

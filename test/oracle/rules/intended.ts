@@ -1,9 +1,10 @@
-// Where ours answers otherwise than Kafka with the same rules, on purpose. An entry that no longer differs fails the test.
+// Intended differences from Kafka's responses under the same ACLs. An entry that no longer differs fails the
+// test.
 
 export interface IntendedDifference {
-  /** What the request's name begins with. */
+  /** Prefix of the request's name. */
   readonly request: string;
-  /** What the field's path ends with, or the element that differs as a whole. */
+  /** Suffix of the field's path, or an element that differs entirely. */
   readonly field: string;
   readonly reason: string;
 }

@@ -1,6 +1,8 @@
-// `node tools/run.mjs test/oracle/rules/main.ts --kafka HOST:PORT --prepare`, then, after a restart of that Kafka, the same without `--prepare`: asks a
-// real Kafka everything with every set of rules and keeps its answers in kafka-answers.txt. rules.test.ts compares ours with them. README.md says how
-// that Kafka is to be started.
+// `node tools/run.mjs test/oracle/acls/main.ts --kafka HOST:PORT [--prepare]`
+//
+// Sends every request under every set of ACLs to a real Kafka, and records the responses in
+// kafka-responses.txt. Run it with `--prepare` first, restart Kafka, and run it again without. README.md
+// explains how to start Kafka.
 import { parseArgs } from 'node:util';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
@@ -16,7 +18,7 @@ if (values.kafka === undefined) {
 }
 const port = Number(values.kafka.slice(values.kafka.lastIndexOf(':') + 1));
 const ANSWERS = new URL('kafka-answers.txt', import.meta.url);
-/** Kafka tells its brokers of changes a little later. */
+/** Time for a metadata change to reach Kafka's broker. */
 const SETTLE_MS = 250;
 const ANSWER_LIMIT_MS = 20_000;
 

@@ -1,11 +1,14 @@
-// What the comparison of access rules asks: for every API a request that meets each of its checks, most of them about two things of a kind: one that
-// rules are made for (its name begins with `m-`) and one that no rule names (`other`).
+// The requests of the ACL comparison. For every API there is a request that reaches each of its authorization
+// checks. Most requests name two resources: one that the ACLs cover (its name starts with `m-`) and one that
+// no ACL names (`other`).
 //
-// Must stay true: a request leaves everything as it found it, also where it is allowed, or what it changes shows in no later answer. So it asks
-// for validation only, names members that there are not, and so on.
+// Invariants:
+// - Even if it is allowed, a request changes nothing that shows in a later response. Requests therefore use
+//   validateOnly, unknown members and the like.
+// - The API, version and variant form the request's key in kafka-responses.txt.
 import { batchOf } from '@moldau/broker/testing/batches.ts';
 
-/** What the requests are about: ids that differ between servers. */
+/** Server-specific IDs that the requests need. */
 export interface Subjects {
   readonly topicIds: ReadonlyMap<string, Uint8Array>;
   readonly brokerId: number;
@@ -15,7 +18,7 @@ export interface Asked {
   /** Kafka's name of the API. */
   readonly api: string;
   readonly version: number;
-  /** Tells several of one API apart. */
+  /** Distinguishes several requests of the same API and version. */
   readonly what?: string;
   readonly fields: (subjects: Subjects) => Record<string, unknown>;
 }
@@ -23,7 +26,7 @@ export interface Asked {
 export const TOPICS = ['m-topic', 'other'];
 export const GROUPS = ['m-group', 'other'];
 export const TRANSACTIONAL_IDS = ['m-transaction', 'other'];
-/** Deleted by whoever may, and made anew before each round. */
+/** Topics for the DeleteTopics requests. They are recreated before each round. */
 export const DOOMED_TOPICS = ['m-doomed', 'm-doomed-too', 'doomed', 'doomed-too'];
 
 const CLUSTER_TYPES = { broker: 4, logger: 8, metrics: 16, group: 32, topic: 2 };
@@ -269,7 +272,7 @@ const GROUP_REQUESTS: readonly Asked[] = [
 ];
 
 const SHARE_MEMBER = { groupId: 'm-group', memberId: 'b2Fvb2Fvb2Fvb2Fvb2FvbQ' };
-/** Of partitions whose state there is not. */
+/** Builds a share state request for a partition that has no state. */
 const state = (what: string, fields: Record<string, unknown>): Asked =>
   asked(what === 'Summary' ? 'ReadShareGroupStateSummary' : `${what}ShareGroupState`, 0, (subjects) => ({
     groupId: 'm-group',
@@ -410,7 +413,7 @@ const CLUSTER: readonly Asked[] = [
 
 export const REQUESTS: readonly Asked[] = [
   ...RECORDS,
-  // Before topics are deleted, which takes a while to show.
+  // Runs before the topic deletions, which take a while to propagate.
   ...CONFIGS,
   ...TOPIC_REQUESTS,
   ...GROUP_REQUESTS,

@@ -1,8 +1,9 @@
-// The rounds of the comparison: in each the client has other rights, and is asked everything. Every operation is given alone, given alone while all is
-// allowed on the other kinds of things, and taken away from somebody who may do all else.
+// The rounds of the ACL comparison. Each round gives the client different ACLs. Every operation has three
+// rounds: granted alone, granted together with full access to the other resource types, and denied while
+// everything else is allowed.
 import { AclOperation, PatternType, PermissionType, ResourceType } from '@moldau/broker/image/acl-binding.ts';
 
-/** What rules are about: names that begin so, or the cluster. */
+/** The ACLs apply to resource names with this prefix, and to the cluster. */
 export const PREFIX = 'm-';
 
 export interface Rule {
@@ -14,7 +15,7 @@ export interface Rule {
 }
 
 export interface Round {
-  /** `only topic READ` */
+  /** For example `only TOPIC READ`. The name is a key in kafka-responses.txt. */
   readonly name: string;
   readonly rules: readonly Rule[];
 }
@@ -22,7 +23,7 @@ export interface Round {
 const { READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS } =
   AclOperation;
 
-/** Which operations there are for each type, as in Kafka's AclEntry. */
+/** The valid operations of each resource type, as in Kafka's AclEntry. */
 const OPERATIONS = {
   TOPIC: [READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS],
   GROUP: [READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS],

@@ -1,4 +1,5 @@
-// Every API with every operation granted alone and taken away alone: our answers are those of a real Kafka with the same rules, field by field.
+// Compares every API's responses with those recorded from Kafka under the same ACLs. Each operation is
+// granted alone and denied alone.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { allApis } from '@moldau/broker/handlers/all-apis.ts';
@@ -11,7 +12,7 @@ import { prepare, walk, type Server } from './walk.ts';
 
 const AUTHORIZER = 'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer';
 const HOSTS = { admin: 'admin', client: 'client' };
-/** Longer than anything takes in the simulated world. */
+/** Longer than any operation takes in the simulation. */
 const SETTLE_MS = 100;
 
 async function serverOf(cluster: SimulatedCluster): Promise<Server> {
@@ -36,7 +37,7 @@ async function ourAnswers(): Promise<Answers> {
   let answers: Answers = new Map();
   await simulate({ settings }, async (cluster) => {
     await prepare(await serverOf(cluster));
-    // What no rule allows is refused from here on.
+    // From here on, anything that no ACL allows is denied.
     settings[1] = 'allow.everyone.if.no.acl.found=false';
     await cluster.stop();
     await cluster.start();

@@ -1,10 +1,11 @@
-// Goes through all rounds with one server: gives the client the rights of a round, asks it everything, and notes the answers.
+// Runs all rounds of the ACL comparison against one server and collects the responses.
 //
-//   prepare      as somebody who may do everything: topics, groups, transactions, and a rule that whoever administers may go on
-//   (restart)    from here on nobody may do what no rule allows
-//   walk         for each round: its rules; every request, from another address; the rules away again
+//   prepare      with full access: create topics, groups, transactions, and ACLs for the administrator
+//   (restart)    from here on, anything that no ACL allows is denied
+//   runRounds    for each round: create its ACLs, send every request as the client, delete the ACLs
 //
-// Both sides are `User:ANONYMOUS`, told apart by the address that they come from: so it needs no log-ins, and the rules are the same everywhere.
+// The administrator and the client are both `User:ANONYMOUS` and differ only by source address. The
+// comparison therefore needs no authentication.
 import assert from 'node:assert/strict';
 import { PermissionType, ResourceType } from '@moldau/broker/image/acl-binding.ts';
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
@@ -24,16 +25,16 @@ import {
 import { ROUNDS, type Rule } from './rounds.ts';
 
 export interface Server {
-  /** Where administrators and clients come from, as rules have it. */
+  /** The source addresses of the administrator and the client, as used in ACLs. */
   readonly hosts: { readonly admin: string; readonly client: string };
-  /** The answer, or `{ noAnswer }`. */
+  /** Sends a request. Returns the response, or an object with the error message if there is none. */
   ask(
     who: 'admin' | 'client',
     api: string,
     version: number,
     fields: Record<string, unknown>,
   ): Promise<StructValue>;
-  /** What was changed is known everywhere afterwards. */
+  /** Waits until earlier changes have propagated. */
   settle(): Promise<void>;
 }
 
@@ -42,7 +43,7 @@ export const nameOf = ({ api, version, what }: Asked): string =>
 
 const ALL = 2;
 const LITERAL = 3;
-/** The longest that a transaction may be open. */
+/** The maximum transaction timeout. */
 const TRANSACTION_MS = 900_000;
 
 export async function prepare(server: Server): Promise<void> {
@@ -88,16 +89,16 @@ async function createTopics(server: Server, names: readonly string[]): Promise<v
       name,
       numPartitions: 1,
       replicationFactor: 1,
-      // The records are of any time.
+      // The records have arbitrary timestamps.
       configs: [{ name: 'retention.ms', value: '-1' }],
     })),
   });
 }
 
-/** What passes by itself: a coordinator or a topic is not there yet, the server is busy. */
+/** Transient errors: the coordinator or topic is not available yet, or the server is busy. */
 const PASSING = /"(?:partitionE|e)rrorCode":(?:3|5|7|14|15|16|51)\b/;
 
-/** Asks until there is no error: coordinators need a while to be there. */
+/** Retries until the response has no transient error. Coordinators take a while to load. */
 async function untilDone(
   server: Server,
   api: string,
@@ -119,7 +120,7 @@ async function coordinated(server: Server, keyType: number, key: string): Promis
   await untilDone(server, 'FindCoordinator', 6, { keyType, coordinatorKeys: [key] });
 }
 
-/** With both topics in it, so that it shows which of them a client sees. */
+/** Opens a transaction with both topics, so that responses show which of them the client may see. */
 async function openTransaction(server: Server, id: string): Promise<void> {
   const begin = { transactionalId: id, transactionTimeoutMs: TRANSACTION_MS };
   await untilDone(server, 'InitProducerId', 5, begin);
@@ -168,7 +169,7 @@ async function subjectsOf(server: Server): Promise<Subjects> {
   };
 }
 
-/** Until the server decides by the rules: as many as these name the host. */
+/** Waits until the server reports `count` ACLs for the host. */
 async function rulesCount(server: Server, host: string, count: number): Promise<void> {
   for (let tries = 0; tries < 50; tries += 1) {
     const { resources } = await server.ask('admin', 'DescribeAcls', 3, {
@@ -187,7 +188,7 @@ async function rulesCount(server: Server, host: string, count: number): Promise<
   throw new Error('the rules are not there');
 }
 
-/** @param isAnswered whether the server has the API */
+/** @param isSupported returns whether the server implements the API */
 export async function walk(server: Server, isAnswered: (api: string) => boolean): Promise<Answers> {
   const answers: Answers = new Map();
   const { client } = server.hosts;
@@ -207,7 +208,7 @@ export async function walk(server: Server, isAnswered: (api: string) => boolean)
   return answers;
 }
 
-/** A server that is busy is asked again. */
+/** Retries while the server is busy. */
 async function answerOf(server: Server, request: Asked, subjects: Subjects): Promise<StructValue> {
   const { api, version, fields } = request;
   for (let tries = 0; ; tries += 1) {
@@ -219,7 +220,7 @@ async function answerOf(server: Server, request: Asked, subjects: Subjects): Pro
 
 const BUSY = /"(?:partitionE|e)rrorCode":(?:7|14|15|16)\b|"noAnswer"/;
 
-/** What goes on from round to round, whatever the rules are. */
+/** Fields that change from round to round regardless of the ACLs. */
 const MOVING =
   /(?:^|\.)(?:baseOffset|highWatermark|lastStableOffset|endOffset|producerEpoch|transactionStartTimeMs|finalizedFeaturesEpoch|records|leaderEpoch|throttleTimeMs|logEndOffset|abortedTransactions.*)$/;
 
@@ -227,7 +228,7 @@ function whatCounts(answer: StructValue, subjects: Subjects): ReadonlyMap<string
   return new Map([...fieldsOf(withNames(answer, subjects))].filter(([path]) => !MOVING.test(path)));
 }
 
-/** Ids differ between servers: each is told by the name of its topic, which tells the elements of a list apart, too. */
+/** Replaces server-specific topic IDs with topic names, which also serve as the sort key of list elements. */
 function withNames(value: unknown, subjects: Subjects): unknown {
   if (Array.isArray(value)) return value.map((item) => withNames(item, subjects));
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;

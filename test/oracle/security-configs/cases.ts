@@ -5,7 +5,7 @@ import { parseJaasOptions } from '@moldau/broker/settings/jaas-config.ts';
 
 export type Case = readonly [kind: 'jaas' | 'mapping' | 'subject', ...args: string[]];
 
-/** The results of a case, or null if it is rejected. */
+/** The results of a case, or null if the input is rejected. */
 export type Result = readonly string[] | null;
 
 const r = String.raw;

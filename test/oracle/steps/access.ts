@@ -1,6 +1,9 @@
-// Access rules and SCRAM users. Without an authorizer both refuse to speak of rules; with one (start both with
-// authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer and allow.everyone.if.no.acl.found=true) the same steps compare what
-// rules do. All rules are taken away again: other steps use the same Kafka.
+// Steps for ACLs and SCRAM users.
+//
+// Without an authorizer, both servers reject the ACL requests. To compare ACL handling, start both with
+// authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer and
+// allow.everyone.if.no.acl.found=true. The steps delete all ACLs afterwards, because other steps use the same
+// Kafka.
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
 import type { Memory, Step } from '../step.ts';
 import { list } from './requests.ts';
@@ -59,7 +62,7 @@ const filterOf = (memory: Memory, init: Record<string, unknown> = {}) => ({
   ...init,
 });
 
-/** Neither promises an order. */
+/** Neither server guarantees an order. */
 function sorted(answer: StructValue): unknown {
   const text = (value: unknown): string => JSON.stringify(value);
   const inOrder = (values: unknown): unknown[] =>

@@ -1,4 +1,5 @@
-// Requests about single batches: recompression (`compression.type`), what is wrong inside them, and the limits of sizes at their edges.
+// Steps for single batches: recompression (`compression.type`), malformed batches, and size limits at their
+// boundaries.
 import {
   BATCH_BASE_OFFSET_AT,
   BATCH_BASE_TIMESTAMP_AT,
@@ -20,7 +21,7 @@ const DAY_MS = 86_400_000;
 /** `max.message.bytes` of the topic with a small limit. */
 const SMALL = 1000;
 
-/** A topic of these steps, by what it is for. */
+/** Returns the name of the topic for a purpose. */
 const topicOf =
   (what: string) =>
   (m: Memory): string =>
@@ -92,7 +93,7 @@ function fetch(name: string, what: string, limits: Limits = {}, partitions: read
   };
 }
 
-/** Three records with all that a record can have. */
+/** Builds a batch of three records with keys, headers and one null value. */
 function batch(
   options: BatchOptions & { size?: number; key?: string | null; times?: readonly number[] } = {},
 ): Uint8Array {
@@ -108,7 +109,7 @@ function batch(
   });
 }
 
-/** The batch with something changed and its CRC made right again. */
+/** Modifies a batch and recomputes its CRC. */
 function changed(bytes: Uint8Array, change: (view: DataView) => void): Uint8Array {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   change(view);
@@ -116,7 +117,7 @@ function changed(bytes: Uint8Array, change: (view: DataView) => void): Uint8Arra
   return bytes;
 }
 
-/** A batch of exactly so many bytes. */
+/** Builds a batch of exactly this size. */
 function sized(bytes: number, codec: CodecName = 'none'): Uint8Array {
   for (let size = bytes; size >= 0; size -= 1) {
     const made = buildBatch({
@@ -130,13 +131,13 @@ function sized(bytes: number, codec: CodecName = 'none'): Uint8Array {
 
 const TARGETS = ['uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'];
 
-/** The bytes of the records are not what the codec writes. */
+/** A batch whose compressed records are corrupt. */
 const damaged = (codec: CodecName): Uint8Array =>
   changed(batch({ codec, size: 300 }), (view) => {
     for (let at = 70; at < 80; at += 1) view.setUint8(at, 0xff);
   });
 
-/** Two batches whose headers count other records than there are. */
+/** Two batches whose header has the wrong record count. */
 const counts = (target: string): Step[] => [
   produce(
     'a count too large',
@@ -179,7 +180,7 @@ const recompressing = TARGETS.flatMap((target) => [
     .map((codec) => produce('damaged, in the codec of the topic', target, damaged(codec))),
 ]);
 
-/** Offsets 0, 2, 3 in a batch that says that it holds three. */
+/** A batch whose records have the offsets 0, 1 and 3, while its header says 0 to 2. */
 function gap(codec: CodecName): Uint8Array {
   const bytes = buildBatch({
     codec,
@@ -201,7 +202,7 @@ const gaps = [
   produce('offsets with a gap', 'gzip', gap('none')),
 ];
 
-/** A record batch of which nothing but the header makes sense. */
+/** A batch with a valid header and garbage records. */
 const garbage = (codec: CodecName): Uint8Array =>
   changed(batch({ codec }), (view) => {
     for (let at = RECORD_BATCH_OVERHEAD; at < view.byteLength; at += 1) view.setUint8(at, 0x55);
@@ -210,7 +211,7 @@ const garbage = (codec: CodecName): Uint8Array =>
 const withInt64 = (at: number, value: bigint): Uint8Array =>
   changed(batch(), (view) => view.setBigInt64(at, value));
 
-/** What stays inside one partition and stops whoever reads it, and numbers that only int64 can hold. */
+/** Batches that would block a partition's consumers, and values beyond JavaScript's safe integers. */
 const senseless = [
   create('senseless', {}),
   ...counts('senseless'),

@@ -1,4 +1,4 @@
-// Settings of brokers and of their loggers. What is set is taken back: other tests use the same Kafka.
+// Steps for broker and logger configs. Every change is reverted, because other tests use the same Kafka.
 import type { Memory, Step } from '../step.ts';
 import { alter, BROKER } from './requests.ts';
 
@@ -28,7 +28,7 @@ const describe = (name: string, resource: ResourceOf, configurationKeys: string[
   fields: (m) => ({ includeSynonyms: true, resources: [{ ...resource(m), configurationKeys }] }),
 });
 
-/** Harmless: the default, a little larger, for a moment. */
+/** Slightly above the default, so that setting it briefly is harmless. */
 const LARGER = '1048589';
 const NAMES = ['message.max.bytes', 'log.retention.ms', 'ssl.key.password', 'background.threads'];
 

@@ -1,4 +1,4 @@
-// Subscriptions to the metrics of clients (KIP-714), and a client that is subscribed to.
+// Steps for client metrics subscriptions (KIP-714) and for a client that matches one.
 import type { Memory, Step } from '../step.ts';
 import { alter, list } from './requests.ts';
 
@@ -9,7 +9,7 @@ const APPEND = 2;
 
 const subscription = (m: Memory): string => `oracle-metrics-${m.run}`;
 const resource = (m: Memory) => ({ resourceType: CLIENT_METRICS, resourceName: subscription(m) });
-/** Matches nobody but this client. */
+/** Matches only this client. */
 const own = (m: Memory): string => `client_software_name=oracle-${m.run}`;
 
 const change = (name: string, key: string, value: string | null, configOperation = SET): Step =>
@@ -30,7 +30,7 @@ const replace = (name: string, configs: readonly (readonly [string, string | nul
   }),
 });
 
-/** Those of this run: others may be there. */
+/** Compares only the subscriptions of this suite, because the server may have others. */
 const resources = (name: string, fields: Record<string, unknown>, version?: number): Step => ({
   name: `config resources: ${name}`,
   api: 'ListConfigResources',
@@ -102,7 +102,7 @@ const ask = (name: string, settleMs = 0): Step => ({
 });
 
 const INTERVAL_MS = 500;
-/** Behind a step: the next one comes an interval later. */
+/** Makes the next step wait for one push interval. */
 const later = (step: Step): Step => ({ ...step, settleMs: INTERVAL_MS + 100 });
 
 const client: Step[] = [

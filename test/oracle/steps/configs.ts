@@ -1,4 +1,4 @@
-// Settings: set, refused, described.
+// Steps that set and describe configs, including invalid requests.
 import type { Step } from '../step.ts';
 import { TOPIC, BROKER, GROUP, topic, group, alter } from './requests.ts';
 

@@ -1,4 +1,5 @@
-// Consumer groups of the new protocol (KIP-848). Whole stories are in the coordinator's consumer-scenarios.ts; here each request, good and bad.
+// Valid and invalid requests of the consumer group protocol (KIP-848). The coordinator's own tests cover
+// complete scenarios.
 import type { Step } from '../step.ts';
 import type { Memory } from '../step.ts';
 import { group, topic } from './requests.ts';

@@ -1,4 +1,4 @@
-// Leaders, the cluster, and topics that go again.
+// The final steps: leader election, cluster information and topic deletion.
 import type { Step } from '../step.ts';
 import { NOBODY, topic, compacted, list } from './requests.ts';
 
@@ -47,7 +47,7 @@ export const ending: Step[] = [
     name: 'elect: all',
     api: 'ElectLeaders',
     fields: () => ({ electionType: 0, timeoutMs: 1000, topicPartitions: null }),
-    // The servers have different topics; what is told of them is the same.
+    // The servers have different topics, so compare only the shape of the results.
     compared: ({ errorCode, replicaElectionResults }) => ({
       errorCode,
       results: [

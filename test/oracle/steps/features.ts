@@ -1,4 +1,5 @@
-// Features: supported, finalized, raised and lowered. What is lowered is raised again: other tests use the same Kafka.
+// Steps that describe, upgrade and downgrade features. Every downgrade is reverted, because other tests use
+// the same Kafka.
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
 import type { Step } from '../step.ts';
 
@@ -27,7 +28,7 @@ function update(
   };
 }
 
-/** In versions without upgrade types. */
+/** Version 0 has allowDowngrade instead of upgrade types. */
 const firstVersion = (name: string, maxVersionLevel: number, allowDowngrade: boolean): Step => ({
   name: `features: first version, ${name}`,
   api: 'UpdateFeatures',
@@ -39,7 +40,7 @@ const firstVersion = (name: string, maxVersionLevel: number, allowDowngrade: boo
   }),
 });
 
-/** Which APIs there are is written in docs/compatibility.md. */
+/** Ignores the list of APIs, which docs/compatibility.md documents. */
 const featuresOf = (answer: StructValue): unknown => ({ ...answer, apiKeys: [] });
 
 const versions = (name: string, version?: number): Step => ({

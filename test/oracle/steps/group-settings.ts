@@ -1,4 +1,4 @@
-// Settings of groups. What is set is taken back.
+// Steps for group configs. Every change is reverted.
 import type { Memory, Step } from '../step.ts';
 import { alter, GROUP, group } from './requests.ts';
 

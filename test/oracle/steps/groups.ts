@@ -1,4 +1,4 @@
-// Classic consumer groups.
+// Steps for classic consumer groups.
 import type { Step } from '../step.ts';
 import { OFFSETS_BY_NAME, topic, group, batch, produce, join, member, commit } from './requests.ts';
 

@@ -1,4 +1,4 @@
-// Requests, versions and configs that Kafka 4.4 added. Streams groups are in streams-groups.ts.
+// Steps for the requests, versions and configs that Kafka 4.4 added. Streams groups are in streams-groups.ts.
 import type { CodecName } from '@moldau/protocol/compression/codec.ts';
 import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
@@ -7,7 +7,7 @@ import { alter, GROUP } from './requests.ts';
 
 const name = (memory: Memory): string => `oracle-44-${memory.run}`;
 
-/** Ids that one server returned. */
+/** The IDs that each server returned. */
 const ids = new WeakMap<Memory, { clusterId?: string; topicId?: Uint8Array }>();
 
 const step = (what: string, api: string, fields: Step['fields'], more: Partial<Step> = {}): Step => ({
@@ -28,7 +28,7 @@ const versions = (what: string, fields: Step['fields']): Step =>
     },
   );
 
-/** The body of the record is 7 bytes longer than its value. */
+/** The record's body is 7 bytes longer than its value. */
 const produce = (codec: CodecName, valueBytes: number): Step =>
   step(
     `produce ${valueBytes} bytes, ${codec}`,

@@ -1,4 +1,4 @@
-// Produce, and idempotent producers.
+// Steps for Produce, including idempotent producers.
 import { BATCH_CRC_AT } from '@moldau/protocol/records/batch-header.ts';
 import type { Memory, Step } from '../step.ts';
 import { INIT_PRODUCER_ID, NOBODY, topic, compacted, NOW, batch, damaged, produce } from './requests.ts';

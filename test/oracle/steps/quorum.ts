@@ -1,4 +1,4 @@
-// The quorum of the metadata, and brokers that are no longer.
+// Steps for DescribeQuorum and UnregisterBroker.
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
 import type { Step } from '../step.ts';
 import { list, topic } from './requests.ts';
@@ -22,7 +22,7 @@ const quorumOf = (
   compared: withoutPositions,
 });
 
-/** How far the log has come is no matter; that everyone has come as far is. */
+/** Makes offsets relative to the high watermark, because the servers' logs differ in length. */
 function withoutPositions(answer: StructValue): unknown {
   if (answer['topics'] === undefined) return answer;
   const relative = ({ highWatermark, leaderEpoch, currentVoters, observers, ...rest }: StructValue) => {

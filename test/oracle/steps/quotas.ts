@@ -1,4 +1,5 @@
-// Requests about client quotas. Every entity has a name of this run, and all quotas are removed at the end: other tests use the same Kafka.
+// Steps for client quotas. Entity names are unique to the run, and all quotas are removed at the end, because
+// other tests use the same Kafka.
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
 import type { Memory, Step } from '../step.ts';
 
@@ -8,7 +9,7 @@ const ANY = 2;
 
 const user = (m: Memory): string => `oracle-user-${m.run}`;
 const client = (m: Memory): string => `oracle-client-${m.run}`;
-/** From the range for documentation: nobody connects from there. */
+/** From the range reserved for documentation, so that no real client matches it. */
 const ADDRESS = '192.0.2.77';
 
 type Entity = readonly (readonly [type: string, name: string | null])[];
@@ -61,7 +62,9 @@ function describe(
 
 const bytes = (value: number | null): Op => ['producer_byte_rate', value];
 
-/** Entries of one answer, one each, so that the order of a hash map does not matter. */
+/**
+ * Invalid entries. Each is sent in a separate request, so that hash map order does not affect the response.
+ */
 const wrong: readonly [name: string, entry: (m: Memory) => Entry][] = [
   ['no entity', () => ({ entity: [], ops: [bytes(1)] })],
   ['an unknown type', () => ({ entity: [['group', 'g']], ops: [bytes(1)] })],

@@ -1,4 +1,4 @@
-// Fetch, ListOffsets and what else reads.
+// Steps for Fetch, ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
 import type { Step } from '../step.ts';
 import { FETCH_BY_NAME, NOBODY, topic, compacted, NOW, fetch, listOffsets } from './requests.ts';
 

@@ -1,11 +1,11 @@
-// Partitions that move: between brokers and between log directories. There is one broker and one directory on both sides, so what can be
-// compared is what does not move, and what is refused.
+// Steps for moving partitions between brokers and log dirs. Both servers have one broker and one log dir, so
+// only no-op moves and rejections can be compared.
 import type { Step } from '../step.ts';
 import { list, topic } from './requests.ts';
 
 type Replicas = readonly number[] | null;
 
-/** Broker 0 stands for the only one there is. */
+/** Broker ID 0 is a placeholder for the server's only broker. */
 const reassign = (
   name: string,
   partitions: readonly (readonly [index: number, replicas: Replicas])[],

@@ -1,4 +1,4 @@
-// What the requests of the comparison have in common: how they are put together from what matters in each.
+// Builders and constants shared by the steps.
 import { buildBatch, type BatchOptions } from '@moldau/protocol/records/record-writer.ts';
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
 import type { Memory, Step } from '../step.ts';
@@ -6,11 +6,11 @@ import type { Memory, Step } from '../step.ts';
 export const TOPIC = 2;
 export const BROKER = 4;
 export const GROUP = 32;
-/** The last versions in which topics are named. */
+/** The last versions that identify topics by name. */
 export const PRODUCE_BY_NAME = 12;
 export const FETCH_BY_NAME = 12;
 export const OFFSETS_BY_NAME = 9;
-/** The last that is stable (KIP-939). */
+/** The last stable version (KIP-939). */
 export const INIT_PRODUCER_ID = 5;
 export const NOBODY = new Uint8Array(16).fill(7);
 
@@ -19,7 +19,7 @@ export const compacted = (m: Memory): string => `oracle-compacted-${m.run}`;
 export const group = (m: Memory): string => `oracle-group-${m.run}`;
 export const list = (value: unknown): StructValue[] => value as StructValue[];
 
-/** A moment that both servers accept. */
+/** A timestamp that both servers accept. */
 export const NOW = Date.now();
 
 export function batch(

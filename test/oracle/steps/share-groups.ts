@@ -1,4 +1,4 @@
-// Share groups (KIP-932): their members come, stay and go; where the group begins is shown, moved and forgotten.
+// Steps for share groups (KIP-932): membership, and describing, altering and deleting start offsets.
 import type { Memory, Step } from '../step.ts';
 import { alter, group } from './requests.ts';
 import {
@@ -11,7 +11,7 @@ import {
 } from './share-records.ts';
 import { shareStates } from './share-states.ts';
 
-/** Kafka begins with partitions, and reads their state, behind the answer. */
+/** Kafka initializes share partitions and loads their state after it has responded. */
 const BEGUN_MS = 1500;
 
 const beat = (name: string, fields: (m: Memory) => Record<string, unknown>, settleMs?: number): Step => ({

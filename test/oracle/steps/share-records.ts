@@ -1,4 +1,5 @@
-// Records of a share group (KIP-932): taken, accepted, released, rejected, renewed, lost by time, by one member and by two.
+// Steps for the records of a share group (KIP-932): acquire, accept, release, reject, renew and lock expiry,
+// with one member and with two.
 import type { Memory, Step } from '../step.ts';
 import { alter, batch, GROUP, group, NOBODY, produce } from './requests.ts';
 
@@ -6,7 +7,7 @@ export const shareTopic = (m: Memory): string => `oracle-share-${m.run}`;
 export const shareGroup = (m: Memory): string => `${group(m)}-shares`;
 export const shareSettings = (m: Memory) => ({ resourceType: GROUP, resourceName: shareGroup(m) });
 
-/** The id of a member: any UUID that is not one of the reserved ones. */
+/** A member ID can be any UUID that is not reserved. */
 export const ME = 'b2Fvb2Fvb2Fvb2Fvb2FvbQ';
 export const OTHER = 'b2Fvb2Fvb2Fvb2Fvb2FvbA';
 
@@ -84,7 +85,7 @@ function say(
   };
 }
 
-/** One record, and not the rest of its batch. */
+/** Acquires one record without the rest of its batch. */
 const ONE = { maxRecords: 1, shareAcquireMode: 1 };
 
 const oneMember: Step[] = [
@@ -136,7 +137,7 @@ const oneMember: Step[] = [
   say('after the end', 22, [[6, 6, ACCEPT]]),
 ];
 
-/** The same steps, asked by another member over a connection of its own. */
+/** Sends the steps as a second member on a separate connection. */
 const byOther = (steps: readonly Step[]): Step[] =>
   steps.map((step) => ({
     ...step,
@@ -146,7 +147,7 @@ const byOther = (steps: readonly Step[]): Step[] =>
   }));
 
 const NOW_OR_NOT = { ...ONE, maxWaitMs: 0, minBytes: 0 };
-/** Longer than the shortest lock. */
+/** Longer than the shortest record lock. */
 const LOST_MS = 1500;
 
 const twoMembers: Step[] = [

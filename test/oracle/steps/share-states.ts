@@ -1,10 +1,11 @@
-// What brokers keep of share groups for each other: the state of partitions (KIP-932), begun, written, read, deleted.
+// Steps for the share coordinator's inter-broker APIs (KIP-932), which initialize, write, read and delete
+// share partition state.
 import { uuidToString } from '@moldau/protocol/uuid.ts';
 import type { Memory, Step } from '../step.ts';
 import { create, group, list, NOBODY } from './requests.ts';
 import { shareTopic } from './share-records.ts';
 
-/** Kafka makes the topic of the states when it is first asked for one, and reads it. */
+/** Time for Kafka to create and load the state topic after the first FindCoordinator. */
 const LOADED_MS = 8000;
 
 const states = (m: Memory): string => `${group(m)}-states`;
@@ -31,7 +32,7 @@ const find = (name: string, key: (m: Memory) => string, settleMs?: number): Step
   api: 'FindCoordinator',
   ...(settleMs === undefined ? {} : { settleMs }),
   fields: (m) => ({ keyType: 2, coordinatorKeys: [key(m)] }),
-  // The key has the topic's id, which differs.
+  // The key contains the topic ID, which differs between servers.
   compared: ({ coordinators }) => list(coordinators).map((coordinator) => ({ ...coordinator, key: '' })),
 });
 

@@ -1,4 +1,5 @@
-// Streams groups (KIP-1071). Whole stories are in the coordinator's streams-scenarios.ts; here each request, good and bad.
+// Valid and invalid requests of the streams group protocol (KIP-1071). The coordinator's own tests cover
+// complete scenarios.
 import type { Memory, Step } from '../step.ts';
 import { alter, GROUP, group, topic } from './requests.ts';
 

@@ -1,4 +1,4 @@
-// Topics: made, described, grown.
+// Steps that create and describe topics and add partitions.
 import type { Step } from '../step.ts';
 import { NOBODY, topic, compacted, list, create } from './requests.ts';
 

@@ -1,9 +1,13 @@
-// What a partition does about transactions: batches that are verified, markers by the coordinator and by hand, what read_committed sees.
+// Steps for transactions on a partition: batch verification, markers from the coordinator and from
+// WriteTxnMarkers, and what read_committed consumers see.
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
 import { buildBatch } from '@moldau/protocol/records/record-writer.ts';
 import type { Memory, Step } from '../step.ts';
 
-/** The last version with which clients add partitions themselves, the first with which the broker does. */
+/**
+ * Produce 11 is the last version in which the client adds partitions to the transaction. From 12, the broker
+ * does.
+ */
 const VERIFIED = 11;
 const ADDED = 12;
 const BEFORE_ABORTABLE = 10;
@@ -43,7 +47,7 @@ function init(producer: ProducerName): Step {
 
 function find(producer: ProducerName): Step {
   const fields = (m: Memory) => ({ keyType: 1, coordinatorKeys: [idOf(m, producer)] });
-  // The first look-up makes the coordinator's topic.
+  // The first lookup creates `__transaction_state`.
   return named(`coordinator of ${producer}`, 'FindCoordinator', fields, {
     settleMs: 3000,
     compared: () => null,
@@ -54,7 +58,7 @@ interface Sent {
   readonly version?: number;
   readonly transactional?: boolean;
   readonly transactionalId?: string | null;
-  /** Added to the known epoch. */
+  /** Added to the producer's current epoch. */
   readonly epoch?: number;
 }
 
@@ -123,7 +127,7 @@ function look(after: string): Step[] {
   ];
 }
 
-/** In the order in which they first wrote; which coordinator's epoch it was differs between servers. */
+/** Sorts the producers by ID and drops the values that differ between servers. */
 function producersOf(answer: StructValue): unknown {
   const topics = answer['topics'] as {
     partitions: { errorCode: number; activeProducers: Record<string, number>[] }[];
@@ -182,7 +186,7 @@ function mark(name: string, producer: ProducerName, marker: Marker): Step {
   return named(`marker: ${name}`, 'WriteTxnMarkers', fields);
 }
 
-/** Another producer of the partition, whom no coordinator knows: markers by hand are for it. */
+/** An idempotent producer that is unknown to the coordinator. The manual markers use its ID. */
 const byHand = named(
   'a producer id',
   'InitProducerId',
@@ -210,7 +214,7 @@ export const transactionsInPartitions: readonly Step[] = [
   init('two'),
   byHand,
 
-  // Verified: the client adds partitions.
+  // Transaction version 1: the client adds partitions and the broker verifies them.
   produce('not part of the transaction, version 10', 'one', 0, { version: BEFORE_ABORTABLE }),
   produce('not part of the transaction, version 11', 'one', 0),
   produce('no transactional id', 'one', 0, { transactionalId: null }),
@@ -230,7 +234,7 @@ export const transactionsInPartitions: readonly Step[] = [
   end('one', true, 3),
   ...look('after the commit'),
 
-  // Added by the broker: transaction version 2.
+  // Transaction version 2: the broker adds partitions.
   produce('not from sequence 0, version 12', 'two', 5, { version: ADDED }),
   produce('the first, version 12', 'two', 0, { version: ADDED }),
   produce('the second, version 12', 'two', 1, { version: ADDED }),
@@ -243,7 +247,7 @@ export const transactionsInPartitions: readonly Step[] = [
   end('two', false, 5),
   ...look('after an abort of version 2'),
 
-  // By hand.
+  // Manual markers.
   mark('of nothing', 'manual', { committed: true, epoch: 1 }),
   mark('of nothing, again', 'manual', { committed: false, epoch: 1 }),
   mark('an older epoch', 'manual', { committed: true }),
@@ -264,7 +268,7 @@ export const transactionsInPartitions: readonly Step[] = [
   produce('plain, the new epoch not from 0', 'manual', 1, { ...PLAIN, epoch: 2 }),
   ...look('after markers by hand'),
 
-  // Deleted under an open transaction.
+  // DeleteRecords during an open transaction.
   addPartition('one'),
   produce('to be deleted', 'one', 3),
   produce('a plain batch behind what will be deleted', 'manual', 0, {

@@ -1,11 +1,12 @@
-// The coordinator of transactions: who is given which epoch, what is refused, what is described and listed.
+// Steps for the transaction coordinator: epoch assignment, fencing, rejections, and describing and listing
+// transactions.
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
 import type { Memory, Step } from '../step.ts';
 
 const ID = 'oracle-coordinated';
-/** Until the coordinator's topic is there and its partitions are loaded. */
+/** Time to create and load `__transaction_state`. */
 const TOPIC_MS = 3000;
-/** Until markers are written. */
+/** Time to write the markers. */
 const MARKERS_MS = 500;
 
 const idOf = (m: Memory): string => `${ID}-${m.run}`;
@@ -83,7 +84,7 @@ const offsets = (name: string, as: string, version: number): Step =>
 
 const describe = (when: string): Step =>
   step(`describe ${when}`, 'DescribeTransactions', (m) => ({ transactionalIds: [idOf(m)] }), {
-    // When it began differs, and the partition of the group depends on how many there are.
+    // The start time differs, and the group's offsets partition depends on the partition count.
     compared: (answer) =>
       (answer['transactionStates'] as StructValue[]).map(({ transactionStartTimeMs, topics, ...state }) => ({
         ...state,
@@ -96,7 +97,7 @@ const describe = (when: string): Step =>
       })),
   });
 
-/** Other runs have left ids of their own. */
+/** Ignores the transactional IDs of other runs. */
 const list = (name: string, fields: Step['fields'], version = 2): Step =>
   step(`list ${name}`, 'ListTransactions', fields, {
     version,

@@ -1,4 +1,5 @@
-// `node tools/run.mjs test/oracle/tokens/main.ts`: starts a real Kafka, asks it all that story.ts has, and keeps its answers in kafka-answers.txt.
+// `node tools/run.mjs test/oracle/tokens/main.ts`: runs the delegation token scenario against a real Kafka
+// and records its responses in kafka-responses.txt.
 import { askLockedKafka } from '../ask-locked-kafka.ts';
 import { writeAnswers } from '../kept-answers.ts';
 import { peopleAt } from './people.ts';

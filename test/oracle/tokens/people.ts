@@ -1,4 +1,4 @@
-// The people of story.ts at a server: each has a connection of his own, logged in as he does.
+// Connects the scenario's principals to a server. Each principal has a separate, authenticated connection.
 import assert from 'node:assert/strict';
 import type { Asker } from '@moldau/broker/testing/ask.ts';
 import { authenticate, handshake, logInByScram } from '@moldau/broker/testing/login-calls.ts';

@@ -1,14 +1,19 @@
-// What is asked about delegation tokens, and by whom: each is made, renewed, ended and described by its owner, a renewer, a super user, a stranger, somebody who has
-// logged in by a token himself, and somebody who has not logged in. One request after the other: what was asked before counts.
+// The delegation token scenario. Tokens are created, renewed, expired and described by their owner, a
+// renewer, a super user, an unrelated user, a client authenticated with a token, and an unauthenticated
+// client. The requests run in order, and later ones depend on earlier ones.
+//
+// The request, token and principal names are keys in kafka-responses.txt.
 import type { StructValue } from '../../../packages/protocol/gen/interpreter.ts';
 import { fieldsOf } from '../compare.ts';
 import type { Answers } from '../kept-answers.ts';
 
-/** `nobody` has not logged in; `al by token` has, with the first token; `cy` is a super user. */
+/**
+ * `nobody` is unauthenticated, `al by token` authenticates with the first token, and `cy` is a super user.
+ */
 export const PEOPLE = ['al', 'bo', 'cy', 'di', 'al by token', 'nobody'] as const;
 export type Person = (typeof PEOPLE)[number];
 
-/** How exactly moments are told: a real Kafka is asked for minutes. */
+/** Timestamps are rounded to this unit, because a run against a real Kafka takes minutes. */
 const STEP_MS = 600_000;
 const FAR_MS = 1e15;
 const USER = 'User';
@@ -20,7 +25,7 @@ export interface Token {
 }
 
 export interface Server {
-  /** @param token that `al by token` logs in with */
+  /** @param token returns the token that `al by token` authenticates with */
   ask(
     who: Person,
     api: string,
@@ -28,7 +33,7 @@ export interface Server {
     fields: StructValue,
     token: () => Token,
   ): Promise<StructValue>;
-  /** In ms since 1970. */
+  /** Returns the server's time in ms since the Unix epoch. */
   now(): number;
 }
 
@@ -37,7 +42,7 @@ interface Asked {
   readonly who: Person;
   readonly api: string;
   readonly version?: number;
-  /** What its token is called from then on. */
+  /** The name by which later requests refer to the created token. */
   readonly makes?: string;
   readonly fields: (secretOf: (token: string) => Uint8Array) => StructValue;
 }
@@ -114,14 +119,14 @@ const STORY: readonly Asked[] = [
   expire('shared', 'al', -1),
   renew('shared', 'al', -1),
   describe('all that are left', 'cy', null),
-  // Kafka lists a token that is over for up to an hour: so nothing is described from here on.
+  // Kafka lists an expired token for up to an hour, so no request after this one describes tokens.
   expire('long', 'al', 0),
   renew('long', 'al', -1),
   expire('long', 'al', -1),
   create('of a group', 'cy', { ...forBo, ownerPrincipalType: 'Group' }),
 ];
 
-/** All that is asked has an answer; the same question by others has one for each of them. */
+/** Runs the scenario. Returns the responses by request and principal. */
 export async function tell(server: Server): Promise<Answers> {
   const tokens = new Map<string, Token>();
   const secretOf = (name: string): Uint8Array =>
@@ -139,7 +144,10 @@ export async function tell(server: Server): Promise<Answers> {
   return answers;
 }
 
-/** Tokens are told by what they are called here, moments by how many steps they are away: from when the token was made, where that is told. */
+/**
+ * Replaces token IDs and HMACs with the tokens' names. Converts timestamps to steps since the issue time, or
+ * since the request if the response has no issue time.
+ */
 function comparable(value: unknown, tokens: ReadonlyMap<string, Token>, nowMs: number): unknown {
   if (Array.isArray(value)) return value.map((item) => comparable(item, tokens, nowMs));
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;

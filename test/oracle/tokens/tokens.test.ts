@@ -1,4 +1,4 @@
-// Delegation tokens: whatever is asked, and by whom, our answers are those of a real Kafka.
+// Compares the responses to delegation token requests from each principal with those recorded from Kafka.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { simulate } from '@moldau/broker/testing/simulated-cluster.ts';
@@ -7,10 +7,10 @@ import { differences, readAnswers } from '../kept-answers.ts';
 import { peopleAt } from './people.ts';
 import { tell } from './story.ts';
 
-/** A token for somebody who cannot log in, as there are users only: it is refused. */
+/** Moldau rejects a token whose owner is not a user, because such a principal could never authenticate. */
 const INTENDED = 'create of a group';
 
-/** Unlike in Kafka, the super user `cy` can expire any token. The values are our error codes. */
+/** Unlike in Kafka, the super user `cy` can expire any token. The values are Moldau's error codes. */
 const ADMINISTRATOR_EXPIRES = new Map([
   ['cy: expire shared in 3600000', '"NONE"'],
   ['cy: expire of bo in -1', '"NONE"'],

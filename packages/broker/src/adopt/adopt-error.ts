@@ -1,12 +1,12 @@
-// Why a folder cannot be adopted. The message says what was found, in which file, and what to do.
+// The errors of `moldau adopt`.
 
 /**
- * - `SOURCE`       what was named is not the log directory of a Kafka node, or is named twice
- * - `RUNNING`      a process, probably Kafka, holds the folder's lock
- * - `DAMAGED`      a file of the source is damaged or missing where nothing may be missing
- * - `UNSUPPORTED`  the source holds what Moldau cannot keep: old message formats, remote storage
- * - `INCOMPLETE`   the folders do not hold all partitions of a topic
- * - `TARGET`       the data folder cannot take it: in use, of the same topics, too small
+ * - `SOURCE`: a path is not a Kafka log directory, or was given twice.
+ * - `RUNNING`: another process, probably Kafka, holds the directory's lock.
+ * - `DAMAGED`: a required source file is corrupt or missing.
+ * - `UNSUPPORTED`: the source uses legacy message formats or remote storage.
+ * - `INCOMPLETE`: the directories do not contain all partitions of a topic.
+ * - `TARGET`: the data directory is in use, has a conflicting topic or is too small.
  */
 export type AdoptErrorCode = 'SOURCE' | 'RUNNING' | 'DAMAGED' | 'UNSUPPORTED' | 'INCOMPLETE' | 'TARGET';
 

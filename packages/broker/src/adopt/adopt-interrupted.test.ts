@@ -1,4 +1,4 @@
-// Adoption over a simulated disk: what an interruption leaves, and that no bytes in the source do harm.
+// Adoption with interruptions and with corrupted input, on a simulated disk.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
@@ -94,7 +94,7 @@ describe('any bytes in the source', () => {
       try {
         await run(disk);
         await batchesOf(disk, 'orders').catch((error: unknown) => {
-          // The name of the topic, or its id, may be what was changed.
+          // The corruption may have changed the topic's name or ID.
           assert.match(path, /metadata/, String(error));
         });
       } catch (error) {

@@ -1,16 +1,18 @@
-// One partition of a Kafka node becomes one of ours: its segments, its producers' state, its epochs, and the entry of the checkpoint that names them.
+// Imports one Kafka partition and builds its checkpoint entry.
 //
-//   Kafka's folder                             ours
-//     0.log 1000.log 2000.log          ->        the same, closed: appends go to a segment of their own at the end offset
-//     *.index *.timeindex *.txnindex   ->        made anew from the batches (adopt-segment.ts)
-//     *.snapshot                       ->        the newest two that are readable and not beyond the end
-//     leader-epoch-checkpoint          ->        epochs, up to the end
-//     *.cleaned *.deleted ...          ->        left out: what a compaction or a deletion had not finished or not removed
+//   *.log                            copied or linked, and sealed; appends start a new segment
+//   *.index *.timeindex *.txnindex   rebuilt from the batches
+//   *.snapshot                       the two newest that are readable and not beyond the log end
+//   leader-epoch-checkpoint          the epochs up to the log end
+//   *.cleaned *.deleted ...          skipped
 //
-// After an orderly stop every byte counts: anything invalid is damage, and so is an end elsewhere than Kafka noted. After a kill the log is cut at the
-// first invalid batch, as Kafka's own recovery does, but never below the recovery point: that was durable.
+// After a clean shutdown of Kafka, any invalid byte or unexpected end offset is corruption. After an unclean
+// shutdown, the log is truncated at the first invalid batch, as in Kafka's own recovery, but never below the
+// recovery point.
 //
-// Must stay true: the source is only read; all that is written here is synced when it resolves (the folder's entries too).
+// Invariants:
+// - The source is never modified.
+// - All written files and directory entries are synced before the promise resolves.
 import type { Disk } from '@moldau/runtime';
 import { readWhole } from '@moldau/runtime/small-files.ts';
 import { failureText } from '../log/batch-scan.ts';
@@ -35,22 +37,28 @@ const KEPT_SNAPSHOTS = 2;
 export interface PartitionToAdopt {
   readonly id: PartitionId;
   readonly folder: string;
-  /** From `log-start-offset-checkpoint`; undefined: where the first segment begins. */
+  /** From `log-start-offset-checkpoint`. Defaults to the base offset of the first segment. */
   readonly startOffset: number | undefined;
-  /** Up to where the log was durable (after an orderly stop: where it ends); undefined when Kafka did not say. */
+  /**
+   * The offset up to which the log was durable, if recorded. After a clean shutdown, this is the log end
+   * offset.
+   */
   readonly recoveryPoint: number | undefined;
-  /** Up to where it was compacted. */
+  /** From `cleaner-offset-checkpoint`. */
   readonly cleanedTo: number | undefined;
-  /** The node stopped in order. */
+  /** True if Kafka shut down cleanly. */
   readonly clean: boolean;
-  /** Offsets may be missing between segments: the topic is compacted, or the user says so. */
+  /**
+   * True if offset gaps between segments are allowed, because the topic is compacted or `--allow-gaps` is
+   * set.
+   */
   readonly mayHaveGaps: boolean;
   readonly indexIntervalBytes: number;
 }
 
 export interface AdoptOnto {
   readonly disk: Disk;
-  /** Where to put it; undefined only to look. */
+  /** The target directory, or undefined for a dry run. */
   readonly folder: string | undefined;
   readonly link: boolean;
   readonly progress: (bytes: number) => void;
@@ -58,12 +66,12 @@ export interface AdoptOnto {
 
 export interface AdoptedPartition {
   readonly checkpoint: PartitionCheckpoint;
-  /** -1: no batch has one. */
+  /** -1 if no batch has a producer ID. */
   readonly maxProducerId: number;
   readonly notices: readonly string[];
 }
 
-/** @throws AdoptError DAMAGED, UNSUPPORTED, TARGET; DiskError */
+/** @throws DiskError, or AdoptError `DAMAGED`, `UNSUPPORTED` or `TARGET` */
 export async function adoptPartition(source: PartitionToAdopt, onto: AdoptOnto): Promise<AdoptedPartition> {
   const { disk } = onto;
   const names = (await disk.list(source.folder)).map((entry) => entry.name);
@@ -131,7 +139,7 @@ class PartitionWalk {
         },
         this.scan,
         this.#onto.folder,
-        // Kafka, were it started again, would write on in the newest.
+        // Never link the active segment, because Kafka would append to it if restarted.
         this.#onto.link && !last ? 'link' : 'copy',
       );
       this.#size += segment.size;
@@ -152,7 +160,10 @@ class PartitionWalk {
     }
   }
 
-  /** The log ends within the segment number `index`: right only where Kafka was killed, and behind what was durable. */
+  /**
+   * Handles an invalid batch in segment `index`. It is acceptable only after an unclean shutdown and above
+   * the recovery point.
+   */
   async #cut(base: number, segment: AdoptedSegment, index: number): Promise<void> {
     const { clean, recoveryPoint, folder } = this.#source;
     const path = `${folder}/${offsetName(base)}.log`;
@@ -171,7 +182,7 @@ class PartitionWalk {
     );
   }
 
-  /** A segment without batches is none of ours: its files are made with its first batch. */
+  /** Moldau creates a segment's files with its first batch, so empty segments are not kept. */
   async #removeEmpty(base: number): Promise<void> {
     const { disk, folder } = this.#onto;
     if (folder === undefined) return;
@@ -243,7 +254,7 @@ class PartitionWalk {
     };
   }
 
-  /** As Kafka has them, where that agrees with the batches; else as the batches say. */
+  /** Uses Kafka's epoch file if it agrees with the batches. Otherwise derives the epochs from the batches. */
   async #epochs(endOffset: number): Promise<readonly EpochEntry[]> {
     const seen = this.scan.epochs.entries;
     const content = await readWhole(this.#onto.disk, `${this.#source.folder}/${EPOCHS_FILE}`);
@@ -254,7 +265,7 @@ class PartitionWalk {
   }
 }
 
-/** Copies the newest producer snapshots; returns the newest, for the checkpoint. */
+/** Copies the newest producer snapshots and returns the newest one for the checkpoint. */
 async function adoptSnapshots(
   source: PartitionToAdopt,
   onto: AdoptOnto,

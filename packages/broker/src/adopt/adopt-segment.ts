@@ -1,10 +1,9 @@
-// One segment of a Kafka partition: its .log file is read to its end, each batch checked, and copied or linked; the indexes beside it are made anew
-// from what was read, which costs nothing more and trusts nothing.
+// Imports one Kafka segment. Verifies every batch while copying or hard-linking the `.log` file. The indexes
+// are rebuilt during the same scan, so Kafka's need not be trusted.
 //
-//   source .log  --checked-->  target .log (a copy, or the same file under a second name)
-//                         \->  .index, .timeindex, .txnindex
-//
-// Must stay true: what is in the target was valid when it was read; the source is only read.
+// Invariants:
+// - Every batch in the target was valid when it was read.
+// - The source is never modified.
 import type { Disk, DiskFile } from '@moldau/runtime';
 import { readWhole } from '@moldau/runtime/small-files.ts';
 import {
@@ -25,11 +24,11 @@ import { encodeAborted } from '../log/local/segment/transaction-index.ts';
 import { AdoptError } from './adopt-error.ts';
 import { decodeTransactionIndex, type TransactionScan } from './transaction-scan.ts';
 
-/** What is gathered over the segments of a partition. */
+/** State accumulated across the segments of a partition. */
 export interface PartitionScan {
-  /** Where the next batch has to begin, or later in a log with gaps. */
+  /** The minimum base offset of the next batch. */
   nextOffset: number;
-  /** Offsets are missing somewhere. */
+  /** True if an offset gap was found. */
   gaps: boolean;
   maxProducerId: number;
   batches: number;
@@ -42,18 +41,21 @@ export interface SegmentSource {
   readonly folder: string;
   readonly baseOffset: number;
   readonly indexIntervalBytes: number;
-  /** Gets told of bytes read. */
+  /** Called with the number of bytes read. */
   readonly progress: (bytes: number) => void;
 }
 
 export interface AdoptedSegment {
-  /** Bytes that count. */
+  /** Total size of the valid batches. */
   readonly size: number;
   readonly fileSize: number;
   readonly problem: BatchFailure | undefined;
 }
 
-/** `to`: the target's folder; undefined only to look. @throws AdoptError UNSUPPORTED, DAMAGED; DiskError */
+/**
+ * @param to the target directory, or undefined for a dry run
+ * @throws DiskError, or AdoptError `UNSUPPORTED` or `DAMAGED`
+ */
 export async function adoptSegment(
   source: SegmentSource,
   scan: PartitionScan,
@@ -86,7 +88,7 @@ export async function adoptSegment(
     }
     await copy?.sync();
     if (to !== undefined && how === 'link') {
-      // Behind what counts there may be more only in the newest segment, which is never linked.
+      // Only the active segment can have an invalid tail, and it is never linked.
       if (problem === undefined) await link(disk, path, `${to}/${name}.log`);
     }
     if (to !== undefined) {
@@ -114,7 +116,7 @@ async function link(disk: Disk, from: string, to: string): Promise<void> {
       { cause: error },
     );
   }
-  // Its bytes may be in the page cache alone.
+  // The file's data may be only in the page cache.
   const file = await disk.open(to, { mode: 'read' });
   try {
     await file.sync();
@@ -157,7 +159,7 @@ export async function writeSynced(disk: Disk, path: string, content: Uint8Array)
 
 const GATHERED_BYTES = 1024 * 1024;
 
-/** Writes pieces one behind the other, many of them at a time: small batches would cost a system call each. */
+/** Buffers sequential writes, so that small batches do not cost one system call each. */
 class GatheringWriter {
   readonly #file: DiskFile;
   readonly #buffer = new Uint8Array(GATHERED_BYTES);
@@ -168,7 +170,7 @@ class GatheringWriter {
     this.#file = file;
   }
 
-  /** `piece` may change once it resolves. */
+  /** The caller may reuse `chunk` once this resolves. */
   async add(piece: Uint8Array): Promise<void> {
     if (this.#gathered + piece.length > GATHERED_BYTES) await this.flush();
     if (piece.length > GATHERED_BYTES) {
@@ -191,7 +193,7 @@ class GatheringWriter {
   }
 }
 
-/** The sparse indexes of a segment, as our own log would have made them. */
+/** Builds a segment's offset and time indexes as the broker would. */
 class Indexes {
   readonly #baseOffset: number;
   readonly #interval: number;

@@ -1,4 +1,4 @@
-// Adoption over a simulated disk: what is there afterwards, and what is refused.
+// Adoption on a simulated disk.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
@@ -340,7 +340,7 @@ describe('adopting a Kafka folder', () => {
         newConfigRecord({ resourceType: 2, resourceName: 'orders', name: 'retention.ms', value: null }),
       ),
     );
-    // A transaction of the controllers that was aborted: 23 begins, 25 aborts.
+    // An aborted metadata transaction: record type 23 begins it and 25 aborts it.
     kafka.record(Uint8Array.of(1, 23, 0));
     kafka.topic('never', {}, []);
     kafka.record(Uint8Array.of(1, 25, 0));

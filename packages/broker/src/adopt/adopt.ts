@@ -1,14 +1,19 @@
-// `moldau adopt`: the topics of a stopped Kafka node become topics of a data folder, at the same offsets.
+// `moldau adopt` imports the topics of a stopped Kafka node into a data directory and preserves their
+// offsets.
 //
-//   hold the source's locks -> read names, small files and the controllers' log -> plan
-//   take the data folder    -> no topic of the same name, enough space
-//   <data>/adopting/        <- every partition, synced                 (an interruption up to here leaves a folder that the next start removes)
-//   logs/checkpoint         <- names the new partitions                (from here on: partitions that no topic has, which a start removes)
-//   logs/<topic>-<partition> <- renamed from adopting/
-//   metadata                <- one change with all topics              (from here on they are there)
+// 1. Lock the source directories, read their metadata and build a plan.
+// 2. Lock the data directory. Check for conflicting topics and for free space.
+// 3. Write and sync every partition under `<data>/adopting/`.
+// 4. Add the partitions to `logs/checkpoint` and rename their directories into `logs/`.
+// 5. Create all topics in one metadata change. This commits the adoption.
 //
-// Must stay true: the source is never written; the target has all of the topics or none of them, whenever the process or the power goes; what was there
-// before stays as it was.
+// After an interruption before step 5, the next startup removes the staged files and any partitions without a
+// topic.
+//
+// Invariants:
+// - The source is never modified.
+// - After a crash at any point, the target has either all of the topics or none.
+// - Existing topics in the target are unchanged.
 import type { Clock, Disk, Random } from '@moldau/runtime';
 import { openDataFolder, type DataFolder } from '../data-folder.ts';
 import { writeCheckpoint, type PartitionCheckpoint } from '../log/local/checkpoint-file.ts';
@@ -33,15 +38,15 @@ export interface AdoptOptions extends AdoptionChoice {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly random: Random;
-  /** Log directories of Kafka, without a `/` at the end. */
+  /** Kafka's log directories, without trailing slashes. */
   readonly from: readonly string[];
-  /** Our data folder. */
+  /** The target data directory. */
   readonly data: string;
-  /** Closed segments get a second name instead of being copied. */
+  /** Hard-link sealed segments instead of copying them. */
   readonly link: boolean;
-  /** Read and check everything, write nothing. */
+  /** Read and verify everything, but write nothing. */
   readonly dryRun: boolean;
-  /** Gets told of how far it is, often. */
+  /** Called frequently with the progress. */
   readonly onProgress?: (progress: AdoptProgress) => void;
 }
 
@@ -55,7 +60,7 @@ export interface AdoptProgress {
 export interface AdoptedTopic {
   readonly name: string;
   readonly partitions: number;
-  /** Over all partitions: end offsets less start offsets. */
+  /** The sum of end offset minus start offset over all partitions. */
   readonly offsets: number;
   readonly bytes: number;
 }
@@ -63,18 +68,20 @@ export interface AdoptedTopic {
 export interface AdoptReport {
   readonly clusterId: string | undefined;
   readonly topics: readonly AdoptedTopic[];
-  /** Groups with committed offsets. */
+  /** The number of groups with committed offsets. */
   readonly groups: number;
-  /** What a user has to know: sentences. */
+  /** Warnings for the user, as full sentences. */
   readonly notices: readonly string[];
 }
 
 const STAGING = 'adopting';
-/** What must be free besides the copies: checkpoint, metadata, write-ahead log. */
+/** Extra free space needed for the checkpoint, metadata and WAL. */
 const SPACE_RESERVE_BYTES = 64 * 1024 * 1024;
 const DEFAULT_INDEX_INTERVAL_BYTES = 4096;
 
-/** @throws AdoptError, DataFolderError, MetadataError, LogError, DiskError; the target is as it was then */
+/**
+ * @throws AdoptError, DataFolderError, MetadataError, LogError or DiskError. The target is then unchanged.
+ */
 export async function adopt(options: AdoptOptions): Promise<AdoptReport> {
   const { disk, from, data } = options;
   checkPlaces(from, data);
@@ -105,7 +112,7 @@ function checkPlaces(from: readonly string[], data: string): void {
   }
 }
 
-/** Each node has a copy of the controllers' log: the one that goes furthest counts. */
+/** Each node has a copy of the KRaft metadata log. Returns the copy with the highest end offset. */
 async function newestMetadata(
   disk: Disk,
   dirs: readonly KafkaLogDir[],
@@ -140,7 +147,7 @@ class Adoption {
   readonly #plan: AdoptionPlan;
   readonly #target: DataFolder | undefined;
   readonly #notices: string[];
-  /** Ids of topics, also of those to which Kafka gave none. */
+  /** Topic IDs by name. Generated for topics that have none in Kafka. */
   readonly #ids = new Map<string, string>();
   readonly #checkpoints: PartitionCheckpoint[] = [];
   readonly #topics: AdoptedTopic[] = [];
@@ -157,7 +164,7 @@ class Adoption {
     for (const { name, id } of plan.topics) this.#ids.set(name, id ?? newTopicId(options.random));
   }
 
-  /** Reads and checks everything. */
+  /** Reads and verifies everything without writing. */
   async look(): Promise<AdoptReport> {
     this.#totalBytes = await this.#sourceBytes();
     await this.#partitions(undefined);
@@ -317,7 +324,7 @@ class Adoption {
       name,
       id: this.#ids.get(name)!,
       internal: INTERNAL_TOPICS.has(name),
-      // Who leads is decided by the next start. Its epoch is a new one: it is another program that leads now.
+      // Startup assigns the leaders. Bump the epoch, because the leader changes from Kafka to Moldau.
       partitions: epochs.map((epoch) => ({ leader: 0, leaderEpoch: epoch + 1, replicas: [0], isr: [0] })),
       configs: Object.fromEntries(configs),
     });
@@ -328,7 +335,7 @@ class Adoption {
     this.#options.onProgress?.({ partition, bytes: this.#bytes, totalBytes: this.#totalBytes });
   }
 
-  /** Makes the partitions part of the log store. */
+  /** Moves the staged partitions into the log store. */
   async #commit(
     staging: string,
     recovered: Awaited<ReturnType<typeof recoverStore>>,
@@ -336,7 +343,7 @@ class Adoption {
   ): Promise<void> {
     const { disk } = this.#options;
     const { logs } = this.#target!;
-    // What no topic has is what an adoption, or the removal of a topic, had not finished.
+    // Partitions without a topic are leftovers of an interrupted adoption or topic deletion.
     const kept = [...recovered.partitions.values()].filter(
       ({ id }) => image.topicNamesById.get(id.topicId) === id.topic,
     );

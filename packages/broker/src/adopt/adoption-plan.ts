@@ -1,13 +1,13 @@
-// What is adopted and what is not, decided from names, small files and the controllers' log, before any segment is read.
+// Decides which topics and partitions to adopt, from the KRaft metadata log and the directory listings. No
+// segment is read.
 //
-//   topics of the controllers' log  +  partition folders of all directories  ->  AdoptionPlan, or the reason why there is none
+// - A directory with another topic ID is skipped, because its topic was deleted or recreated.
+// - A partition in two directories of one node is an error, as it is in Kafka.
+// - A partition on several nodes is taken from its leader, or else from an in-sync replica.
+// - A partition in none of the directories is an error, unless `--allow-missing` is set.
 //
-//   a folder whose topic id is not that of the topic      left out: of a topic that was deleted, or made anew since
-//   a partition in two directories of one node            refused: Kafka itself does not start on that
-//   a partition on several nodes                          its leader's copy, or one that was in sync
-//   a partition in none of the directories                refused, unless the user says that it may begin empty
-//
-// A node that used ZooKeeper has no controllers' log: topics are then what the folders say, and their settings are not known.
+// A ZooKeeper-mode node has no metadata log. Its topics are derived from the directories, and their configs
+// are unknown.
 import { BROKER_SETTINGS } from '../settings/all-settings.ts';
 import { topicConfigProblems } from '../settings/validate-topic-configs.ts';
 import { GROUP_METADATA_TOPIC } from '../settings/internal-topics.ts';
@@ -16,29 +16,29 @@ import type { ClusterMetadata, KafkaTopic } from './cluster-metadata.ts';
 import type { KafkaLogDir, KafkaPartitionFolder } from './kafka-log-dir.ts';
 
 export interface AdoptionChoice {
-  /** Names of topics, `*` stands for any text; undefined: all. */
+  /** Topic name patterns, in which `*` matches any text. Undefined selects all topics. */
   readonly topics: readonly string[] | undefined;
-  /** Leave `__consumer_offsets` and `__transaction_state` out. */
+  /** Skip `__consumer_offsets` and `__transaction_state`. */
   readonly withoutGroups: boolean;
-  /** Partitions that are in none of the directories begin empty. */
+  /** Create missing partitions as empty. */
   readonly allowMissing: boolean;
-  /** Segments may be missing in topics that are not compacted. */
+  /** Allow missing segments in topics that are not compacted. */
   readonly allowGaps: boolean;
 }
 
 export interface PlannedPartition {
   readonly index: number;
-  /** Undefined: begins empty. */
+  /** Undefined if the partition starts empty. */
   readonly source: { readonly dir: KafkaLogDir; readonly folder: KafkaPartitionFolder } | undefined;
   readonly leaderEpoch: number;
 }
 
 export interface PlannedTopic {
   readonly name: string;
-  /** Undefined: Kafka did not give it one. */
+  /** Undefined if the topic has no ID in Kafka. */
   readonly id: string | undefined;
   readonly partitions: readonly PlannedPartition[];
-  /** How many replicas each partition had. */
+  /** The replication factor in Kafka. */
   readonly replicas: number;
   readonly configs: ReadonlyMap<string, string>;
 }
@@ -54,7 +54,7 @@ export const TRANSACTION_TOPIC = '__transaction_state';
 const SHARE_TOPIC = '__share_group_state';
 const MAX_NAMED = 5;
 
-/** @throws AdoptError SOURCE, INCOMPLETE, UNSUPPORTED */
+/** @throws AdoptError `SOURCE`, `INCOMPLETE` or `UNSUPPORTED` */
 export function planAdoption(
   dirs: readonly KafkaLogDir[],
   metadata: ClusterMetadata | undefined,
@@ -82,7 +82,7 @@ class Planner {
   readonly #dirs: readonly KafkaLogDir[];
   readonly #metadata: ClusterMetadata | undefined;
   readonly #choice: AdoptionChoice;
-  /** By topic and partition. */
+  /** Keyed by `topic-partition`. */
   readonly #folders = new Map<string, { dir: KafkaLogDir; folder: KafkaPartitionFolder }[]>();
 
   constructor(dirs: readonly KafkaLogDir[], metadata: ClusterMetadata | undefined, choice: AdoptionChoice) {
@@ -155,7 +155,7 @@ class Planner {
     );
   }
 
-  /** The folder to take the partition from. */
+  /** Chooses the directory to import the partition from. */
   #source(topic: KafkaTopic, index: number): PlannedPartition['source'] {
     const found = (this.#folders.get(`${topic.name}-${index}`) ?? []).filter(
       ({ folder }) => topic.id === '' || folder.topicId === undefined || folder.topicId === topic.id,
@@ -184,7 +184,7 @@ class Planner {
     return chosen;
   }
 
-  /** The settings of a topic, without those that cannot be kept. */
+  /** Returns the topic's configs, without those that Moldau cannot keep. */
   #configs(name: string): Map<string, string> {
     const configs = new Map(this.#metadata?.topicConfigs.get(name) ?? this.#guessedConfigs(name));
     if (configs.get('remote.storage.enable') === 'true') {
@@ -209,7 +209,7 @@ class Planner {
     return configs;
   }
 
-  /** Without the controllers' log: what the node's files tell. */
+  /** Infers `cleanup.policy` from the node's files when there is no metadata log. */
   #guessedConfigs(name: string): [string, string][] {
     const compacted = this.#dirs.some((dir) =>
       [...dir.cleanedTo.keys()].some((key) => key.slice(0, key.lastIndexOf('-')) === name),
@@ -257,7 +257,7 @@ class Planner {
       );
       return;
     }
-    // Kafka sets some of them by itself, to what they are anyway.
+    // Kafka sets some dynamic configs to their default values, which need no notice.
     const changed = [...metadata.brokerConfigs].filter(
       ([name, value]) => BROKER_SETTINGS.get(name)?.default !== value,
     );

@@ -1,14 +1,13 @@
-// What the controllers of a KRaft cluster decided, read from a node's copy of their log: topics, partitions, settings, producer ids.
+// Reads topics, partitions, configs and producer IDs from a node's copy of the KRaft metadata log. Loads the
+// newest snapshot, then replays the records after it.
 //
 //   __cluster_metadata-0/
-//     00000000000000012345-0000000003.checkpoint    a snapshot of all below offset 12345
-//     00000000000000000000.log ...                  records, in batches like any others
+//     00000000000000012345-0000000003.checkpoint    a snapshot of all offsets below 12345
+//     00000000000000000000.log ...                  ordinary segments
 //
-//   newest readable snapshot  ->  records from its offset on  ->  ClusterMetadata
+// Records in a metadata transaction are applied when it ends, and dropped if it aborts.
 //
-// Records between the begin and the end of a metadata transaction count once it has ended, and not at all when it was aborted.
-//
-// Must stay true: a record that cannot be decoded ends the reading with an error: half the truth about topics is worse than none.
+// Invariants: an undecodable record is an error, because incomplete topic metadata would be dangerous.
 import type { Disk } from '@moldau/runtime';
 import { DecodeError } from '@moldau/protocol';
 import { CompressionError } from '@moldau/protocol/compression/codec.ts';
@@ -30,21 +29,24 @@ export interface KafkaPartition {
 export interface KafkaTopic {
   readonly name: string;
   readonly id: string;
-  /** By index; no holes in a sound log. */
+  /** By partition index. A valid log has no gaps. */
   readonly partitions: Map<number, KafkaPartition>;
 }
 
 export interface ClusterMetadata {
   /** By name. */
   readonly topics: ReadonlyMap<string, KafkaTopic>;
-  /** Settings of topics, by topic and name. */
+  /** Topic configs, by topic and config name. */
   readonly topicConfigs: ReadonlyMap<string, ReadonlyMap<string, string>>;
-  /** Dynamic settings: by name for all brokers, by `name (node N)` for one. */
+  /**
+   * Dynamic broker configs. The key is `name` for a cluster-wide config and `name (node N)` for a per-broker
+   * one.
+   */
   readonly brokerConfigs: ReadonlyMap<string, string>;
-  /** 0 when none was given out. */
+  /** 0 if no producer ID was allocated. */
   readonly nextProducerId: number;
   readonly endOffset: number;
-  /** Of the records that are not adopted, how many of each kind. */
+  /** The number of records of each type that is not adopted. */
   readonly others: ReadonlyMap<string, number>;
 }
 
@@ -52,7 +54,7 @@ const TOPIC_RESOURCE = 2;
 const BROKER_RESOURCE = 4;
 const SNAPSHOT_NAME = /^(\d{20})-(\d{10})\.checkpoint$/;
 const SEGMENT_NAME = /^(\d{20})\.log$/;
-/** Kinds that say nothing about data: their loss is not worth a word. */
+/** Record types that are dropped without a notice, because they do not concern data. */
 const PASSING: ReadonlySet<string> = new Set([
   'RegisterBrokerRecord',
   'UnregisterBrokerRecord',
@@ -65,7 +67,7 @@ const PASSING: ReadonlySet<string> = new Set([
   'ClearElrRecord',
 ]);
 
-/** @throws AdoptError DAMAGED; DiskError */
+/** @throws DiskError, or AdoptError `DAMAGED` */
 export async function readClusterMetadata(disk: Disk, folder: string): Promise<ClusterMetadata> {
   const names = (await disk.list(folder)).map((entry) => entry.name).sort();
   const snapshot = names.filter((name) => SNAPSHOT_NAME.test(name)).at(-1);
@@ -84,7 +86,7 @@ export async function readClusterMetadata(disk: Disk, folder: string): Promise<C
         `The metadata log in ${folder} has a gap: ${name} follows on offset ${metadata.endOffset}. Name the log directory of another node with a whole copy.`,
       );
     }
-    // The last of them may end in what was being written when the node died.
+    // The last segment may end with a torn write.
     await replayFile(disk, `${folder}/${name}`, metadata, metadata.endOffset, next !== undefined);
   }
   return metadata;
@@ -138,7 +140,7 @@ function replayBatch(
   }
 }
 
-/** The state that the records lead to. Exported for tests; use `readClusterMetadata`. */
+/** Applies metadata records. Exported for tests. Use `readClusterMetadata`. */
 export class MetadataReplay implements ClusterMetadata {
   readonly topics = new Map<string, KafkaTopic>();
   readonly topicConfigs = new Map<string, Map<string, string>>();
@@ -147,7 +149,7 @@ export class MetadataReplay implements ClusterMetadata {
   nextProducerId = 0;
   endOffset = 0;
   readonly #names = new Map<string, string>();
-  /** Records of a metadata transaction that has not ended. */
+  /** The records of the open metadata transaction. */
   #open: MetadataRecord[] | undefined;
 
   record(record: MetadataRecord): void {
@@ -205,7 +207,8 @@ export class MetadataReplay implements ClusterMetadata {
           replicas: replicas ?? before.replicas,
           isr: isr ?? before.isr,
           leader: leader === NO_LEADER_CHANGE ? before.leader : leader,
-          // The controllers raise it with any change of leader, and at times without: never too low.
+          // The controller bumps the epoch on every leader change and on some replica changes. Err on the
+          // high side.
           leaderEpoch: before.leaderEpoch + (leader === NO_LEADER_CHANGE && replicas === null ? 0 : 1),
         });
         return;

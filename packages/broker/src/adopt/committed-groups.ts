@@ -1,4 +1,4 @@
-// Counts the groups that have committed offsets in a `__consumer_offsets` that is taken over: for the summary, so that a user sees at once that they are there.
+// Counts the groups with committed offsets in `__consumer_offsets`, for the summary of `adopt` and `migrate`.
 import type { Disk } from '@moldau/runtime';
 import { DecodeError, Reader } from '@moldau/protocol';
 import { CompressionError } from '@moldau/protocol/compression/codec.ts';
@@ -9,18 +9,18 @@ import { openBatch } from '@moldau/protocol/records/record-reader.ts';
 import { scanBatches } from '../log/batch-scan.ts';
 import { parseOffsetName } from '../log/local/partition/partition-files.ts';
 
-/** Kinds of keys: 0 and 1 are offsets, the others groups and members. */
+/** Key types 0 and 1 are offset commits. Higher types are group metadata. */
 const LAST_OFFSET_KIND = 1;
 
 export class CommittedGroups {
-  /** How many partitions a group has committed, by group; every commit that was not removed counts. */
+  /** By group: the partitions that have a committed offset. */
   readonly #commits = new Map<string, Set<string>>();
 
   get count(): number {
     return this.#commits.size;
   }
 
-  /** Reads the segments of one partition in the order of their offsets. A record that is none of Kafka's is passed over. */
+  /** Reads the segments of one partition in offset order. Undecodable records are skipped. */
   async read(disk: Disk, folder: string): Promise<void> {
     if (!(await disk.exists(folder))) return;
     const bases = (await disk.list(folder))
@@ -37,7 +37,7 @@ export class CommittedGroups {
     }
   }
 
-  /** The next batch of a partition. */
+  /** Processes the next batch of a partition. */
   take(bytes: Uint8Array, at: number): void {
     if (batchIsControl(bytes, at)) return;
     try {

@@ -1,14 +1,12 @@
-// One log directory of a stopped Kafka node (an entry of its `log.dirs`): what is in it, by names and small files alone.
+// Inspects one log directory (a `log.dirs` entry) of a stopped Kafka node. Reads only file names and small
+// files, and never writes.
 //
-//   meta.properties                 node id, cluster id; version 0: a node that used ZooKeeper
-//   .kafka_cleanshutdown            the node stopped in order: no file needs to be checked for a torn end
-//   .lock                           held while Kafka runs
-//   *-checkpoint                    offsets of all partitions
-//   <topic>-<partition>/            a partition
-//   <topic>-<partition>.<id>-delete, -future, -stray       partitions that are not, or not any more
-//   __cluster_metadata-0/           what the controllers decided
-//
-// Must stay true: nothing in the folder is written.
+//   meta.properties            node ID and cluster ID; version 0 means ZooKeeper mode
+//   .kafka_cleanshutdown       present after a clean shutdown
+//   .lock                      held while Kafka runs
+//   *-checkpoint               offsets of all partitions
+//   <topic>-<partition>/       a partition; -delete, -future and -stray directories are skipped
+//   __cluster_metadata-0/      the KRaft metadata log
 import { DiskError, type Disk, type DiskLock } from '@moldau/runtime';
 import { readWhole } from '@moldau/runtime/small-files.ts';
 import {
@@ -28,31 +26,31 @@ export interface KafkaPartitionFolder {
   readonly path: string;
   readonly topic: string;
   readonly partition: number;
-  /** From `partition.metadata`; undefined in folders of Kafka before 2.8. */
+  /** From `partition.metadata`. Undefined before Kafka 2.8. */
   readonly topicId: string | undefined;
 }
 
 export interface KafkaLogDir {
   readonly path: string;
-  /** -1 when the folder does not say. */
+  /** -1 if unknown. */
   readonly nodeId: number;
   readonly clusterId: string | undefined;
-  /** The node's metadata was in ZooKeeper. */
+  /** True if the node ran in ZooKeeper mode. */
   readonly zooKeeper: boolean;
-  /** It stopped in order. */
+  /** True after a clean shutdown. */
   readonly clean: boolean;
   readonly partitions: readonly KafkaPartitionFolder[];
   readonly metadataFolder: string | undefined;
-  /** By `topic-partition`. */
+  /** Keyed by `topic-partition`, like the following maps. */
   readonly startOffsets: ReadonlyMap<string, number>;
-  /** Up to where the log was durable. After a clean stop: where it ends. */
+  /** The offset up to which each log was durable. After a clean shutdown, this is the log end offset. */
   readonly recoveryPoints: ReadonlyMap<string, number>;
-  /** Up to where the log was compacted. */
+  /** The offset up to which each log was compacted. */
   readonly cleanedTo: ReadonlyMap<string, number>;
   readonly notices: readonly string[];
 }
 
-/** @throws AdoptError SOURCE, DAMAGED; DiskError */
+/** @throws DiskError, or AdoptError `SOURCE` or `DAMAGED` */
 export async function readKafkaLogDir(disk: Disk, path: string): Promise<KafkaLogDir> {
   if (!(await disk.exists(path))) throw new AdoptError('SOURCE', `${path}: no such folder.`);
   const entries = await disk.list(path);
@@ -74,7 +72,7 @@ export async function readKafkaLogDir(disk: Disk, path: string): Promise<KafkaLo
   }
   const offsets = async (name: string): Promise<ReadonlyMap<string, number>> => {
     const content = await readWhole(disk, `${path}/${name}`);
-    // Kafka makes the file empty and writes it when there is something to say.
+    // Kafka creates the file empty and fills it later.
     if (content === undefined || content.length === 0) return new Map();
     const parsed = parseOffsetsFile(content);
     if (parsed === undefined)
@@ -103,10 +101,13 @@ const STATES: Readonly<Record<string, string>> = {
   stray: 'Kafka found that it belongs to no topic of the node',
 };
 
-/** Keeps Kafka from starting on the folder, without writing to it. @throws AdoptError RUNNING when it runs; DiskError */
+/**
+ * Takes a shared lock that keeps Kafka from starting, without writing to the directory.
+ * @throws DiskError, or AdoptError `RUNNING` if Kafka is running
+ */
 export async function holdKafkaLogDir(disk: Disk, path: string): Promise<DiskLock> {
   const lock = `${path}/.lock`;
-  // Kafka removes the file when it stops in order.
+  // Kafka deletes the file at a clean shutdown.
   if (!(await disk.exists(lock))) return { release: () => Promise.resolve() };
   try {
     return await disk.lockShared(lock);

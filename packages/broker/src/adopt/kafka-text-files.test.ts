@@ -1,4 +1,3 @@
-// Kafka's small text files: read exactly, or not believed at all.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';

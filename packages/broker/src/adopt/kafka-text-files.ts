@@ -1,15 +1,13 @@
-// The small text files of a Kafka log directory.
+// Parsers for Kafka's checkpoint files. They return undefined unless the whole file is valid.
 //
 //   log-start-offset-checkpoint, recovery-point-offset-checkpoint     leader-epoch-checkpoint
 //     0                      version                                    0         version
-//     2                      number of lines that follow                1         number of lines that follow
-//     orders 0 1500          topic, partition, offset                   3 1500    epoch, where it began
+//     2                      number of entries                          1         number of entries
+//     orders 0 1500          topic, partition, offset                   3 1500    epoch, start offset
 //     orders 1 0
-//
-// Must stay true: a file that is not exactly like that is not believed at all (undefined).
 import type { EpochEntry } from '../log/leader-epochs.ts';
 
-/** The lines behind the head, split into words; undefined when the file is not as it should be. */
+/** Returns the entries, each split into fields, or undefined if the file is malformed. */
 function wordsOfLines(content: Uint8Array, words: number): string[][] | undefined {
   const [version, count, ...lines] = Buffer.from(content).toString('utf8').trimEnd().split(/\r?\n/);
   if (version !== '0' || count !== String(lines.length)) return undefined;
@@ -22,7 +20,7 @@ function wholeNumber(text: string | undefined): number | undefined {
   return Number.isSafeInteger(number) ? number : undefined;
 }
 
-/** Offsets by `topic-partition`. */
+/** Returns the offsets keyed by `topic-partition`. */
 export function parseOffsetsFile(content: Uint8Array): Map<string, number> | undefined {
   const offsets = new Map<string, number>();
   for (const [topic, partition, text] of wordsOfLines(content, 3) ?? [['']]) {

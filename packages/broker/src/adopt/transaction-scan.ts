@@ -1,12 +1,9 @@
-// Finds the transactions of one partition again while its batches pass by: which were aborted (the content of `.txnindex`), which are still open.
+// Finds the aborted and open transactions of a partition while its batches are scanned.
 //
-//   data of producer 7 ... data of producer 7 ... abort marker of 7     -> one entry
-//   data of producer 8 ...                                              -> open
+// Kafka's `.txnindex` files can lack entries after a crash. The scan cannot see the start of a transaction
+// that began before the first remaining batch. The two sources are therefore merged.
 //
-// Kafka keeps these entries in files of its own, and after a crash some of them are missing; and what a file says of transactions that began before the
-// first batch that is left cannot be found again. So both are put together: what was found here counts, the file adds what it alone can know.
-//
-// Must stay true: entries are in the order of their markers.
+// Invariants: entries are in marker order.
 import {
   batchBaseOffset,
   batchIsControl,
@@ -18,11 +15,11 @@ import { ABORTED_ENTRY_BYTES, decodeAborted } from '../log/local/segment/transac
 import { loggedMarker } from '../log/logged-marker.ts';
 
 export class TransactionScan {
-  /** First offset by producer. */
+  /** The first offset of each producer's open transaction. */
   readonly #open = new Map<number, number>();
   #aborted: AbortedTransaction[] = [];
 
-  /** Producers whose transactions have not ended. */
+  /** The open transactions, as first offset by producer ID. */
   get open(): ReadonlyMap<number, number> {
     return this.#open;
   }
@@ -45,12 +42,15 @@ export class TransactionScan {
     this.#aborted.push({ producerId, firstOffset, lastOffset: offset, lastStableOffset });
   }
 
-  /** The aborted transactions since the last call, and with them those of `stored` that are not among them and end before `endOffset`. */
+  /**
+   * Returns the aborted transactions found since the last call, merged with the `stored` entries, with
+   * markers below `endOffset`.
+   */
   take(stored: readonly AbortedTransaction[], endOffset: number): AbortedTransaction[] {
     const byMarker = new Map(stored.map((entry) => [entry.lastOffset, entry]));
     for (const entry of this.#aborted) {
       const known = byMarker.get(entry.lastOffset);
-      // The file knows of a beginning that is gone from the log.
+      // The file may know an earlier first offset that has been deleted from the log.
       const firstOffset = Math.min(entry.firstOffset, known?.firstOffset ?? Infinity);
       byMarker.set(entry.lastOffset, { ...entry, firstOffset });
     }
@@ -61,7 +61,7 @@ export class TransactionScan {
   }
 }
 
-/** The entries of a `.txnindex` file, as far as they can be right. */
+/** Decodes a `.txnindex` file up to its first invalid entry. */
 export function decodeTransactionIndex(content: Uint8Array, baseOffset: number): AbortedTransaction[] {
   const entries: AbortedTransaction[] = [];
   for (let at = 0; at + ABORTED_ENTRY_BYTES <= content.length; at += ABORTED_ENTRY_BYTES) {

@@ -1,35 +1,35 @@
-// The seam between a coordinator and the log of its partition (one partition of `__consumer_offsets`, `__transaction_state`, ...).
-// The coordinator hands over keys and values; whoever implements this builds the record batch, appends it to the partition as its
-// leader, and reports what became of it.
+// The interface between a coordinator and its partition of an internal topic, such as `__consumer_offsets`.
+// The coordinator supplies keys and values. The implementation builds the record batch, appends it as the
+// partition leader and reports the outcome.
 //
-//   append --> in memory --+--> settled()        durable: it survives a power cut
-//                          +--> settled(error)   discarded: as if it had never been appended
+//   append --> in memory --+--> onComplete()        durable: survives a power failure
+//                          +--> onComplete(error)   discarded: as if never appended
 //
-// Must stay true:
-//   - appends settle in the order in which they were made, and a discarded one takes all later ones with it;
-//   - `settled` is called synchronously from where the log learns the outcome, never from a promise: between a discard and its report no
-//     request may be decided, or it would build on a state that is gone;
-//   - a batch is atomic: recovery sees all its records or none.
+// Invariants:
+// - Appends complete in order. If one is discarded, all later appends are discarded too.
+// - `onComplete` is called synchronously when the log learns the outcome, never from a promise. Otherwise a
+//   request could be decided between a discard and its callback, on state that no longer exists.
+// - A batch is atomic. Recovery sees all of its records or none.
 
 import type { TransactionMarker } from '../partition/transaction-marker.ts';
 
-/** One record of a coordinator's log; a `null` value is a tombstone: the key is gone. */
+/** A record in a coordinator's log. A `null` value is a tombstone. */
 export interface CoordinatorRecord {
   readonly key: Uint8Array;
   readonly value: Uint8Array | null;
 }
 
-/** The producer that records are written for: they belong to its open transaction and count only once that has been committed. */
+/** The producer whose open transaction the records belong to. They take effect only if it commits. */
 export interface TransactionalProducer {
   readonly producerId: number;
   readonly producerEpoch: number;
 }
 
-/** What the log hands back at recovery, in order of offset. */
+/** Receives the contents of the log during loading, in offset order. */
 export interface LogVisitor {
   /**
-   * The record's bytes may be reused once this returns: copy what must stay. `producer`: the record is part of a transaction which ends with a later
-   * `marker`, or is still open.
+   * The record's buffers may be reused after the call, so copy anything that is retained.
+   * @param producer set if the record is part of a transaction, which a later `marker` call may end
    */
   record(
     record: CoordinatorRecord,
@@ -37,19 +37,20 @@ export interface LogVisitor {
     timestampMs: number,
     producer: TransactionalProducer | undefined,
   ): void;
-  /** The producer's transaction ended. */
+  /** Called for the marker that ends the producer's transaction. */
   marker(producerId: number, committed: boolean, offset: number): void;
 }
 
 export interface CoordinatorLog {
-  /** The largest record batch in bytes that `append` takes, header included (the topic's `max.message.bytes`). */
+  /** Maximum batch size in bytes, including the header (the topic's `max.message.bytes`). */
   readonly maxBatchBytes: number;
   /**
-   * Appends the records as one batch; `settled` follows exactly once, after this has returned.
+   * Appends the records as one batch. `onComplete` is called exactly once, after this method returns.
    * @param timestampMs create time of every record
-   * @param producer the records are part of its transaction
+   * @param producer set if the records are part of a transaction
    * @returns the offset of the first record
-   * @throws Error when the log takes nothing now (disk full, closed, no longer the leader): nothing was appended then and `settled` is not called
+   * @throws Error if the log is not writable (disk full, closed or no longer the leader). Nothing is appended
+   *   and `onComplete` is not called.
    */
   append(
     records: readonly CoordinatorRecord[],
@@ -58,26 +59,29 @@ export interface CoordinatorLog {
     producer?: TransactionalProducer,
   ): number;
   /**
-   * Appends the end of a transaction; otherwise as `append`.
-   * @throws Error likewise; also when the producer or the coordinator behind the marker is fenced
+   * Appends a transaction marker. Completes like `append`.
+   * @throws Error if the log is not writable, or if the marker's producer or coordinator is fenced
    */
   appendMarker(marker: TransactionMarker, timestampMs: number, settled: (error?: Error) => void): number;
-  /** Reads everything from the log's start to its end. Rejects when that cannot be done completely. */
+  /** Reads the whole log. Rejects if any part cannot be read. */
   load(visitor: LogVisitor): Promise<void>;
-  /** Frees what lies before the offset, which `load` needs no more. Absent: the log keeps, or compacts, everything. */
+  /** Deletes the records before `offset`. If not implemented, the log retains or compacts all records. */
   deleteBefore?(offset: number): Promise<void>;
 }
 
-/** Upper bound of what one batch adds to its records: the header of format v2 (61 bytes). */
+/** Size of the v2 record batch header, in bytes. */
 const BATCH_OVERHEAD = 61;
-/** Upper bound of what one record adds to its key and value: length, attributes, deltas, key and value length, header count as varints. */
+/**
+ * Upper bound on the varint fields of a record: length, attributes, deltas, key and value lengths and header
+ * count.
+ */
 const RECORD_OVERHEAD = 32;
 
-/** Upper bound of the bytes that one more record takes in a batch. */
+/** Returns an upper bound on the bytes that the record adds to a batch. */
 export const recordSizeBound = (record: CoordinatorRecord): number =>
   record.key.byteLength + (record.value?.byteLength ?? 0) + RECORD_OVERHEAD;
 
-/** Upper bound of the batch's size in bytes, uncompressed. */
+/** Returns an upper bound on the uncompressed batch size, in bytes. */
 export function batchSizeBound(records: readonly CoordinatorRecord[]): number {
   let size = BATCH_OVERHEAD;
   for (const record of records) size += recordSizeBound(record);

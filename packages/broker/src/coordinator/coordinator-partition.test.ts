@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { coordinatorPartition, javaHashCode } from './coordinator-partition.ts';
 
 void test("hash codes are Java's", () => {
-  // As printed by String.hashCode of OpenJDK.
+  // Expected values come from OpenJDK.
   assert.equal(javaHashCode(''), 0);
   assert.equal(javaHashCode('a'), 97);
   assert.equal(javaHashCode('hello'), 99_162_322);

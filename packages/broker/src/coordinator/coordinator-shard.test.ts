@@ -1,4 +1,4 @@
-// The runtime, with the smallest state machine that shows it: counters that are stored, and requests that wait for a counter to be raised.
+// Tests the runtime with a minimal state machine: stored counters, and one request that waits to be woken.
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 import { test } from 'node:test';
@@ -85,7 +85,7 @@ function start(log = new MemoryCoordinatorLog(), loadPatienceMs = 0) {
         answers.push(`${name}: ${error instanceof CoordinatorError ? error.code : String(error)}`),
     );
   };
-  /** Stores a value and answers the one before. */
+  /** Stores a value and responds with the previous one. */
   const put = (name: string, key: number, value: number): void =>
     watch(
       name,
@@ -113,7 +113,7 @@ function start(log = new MemoryCoordinatorLog(), loadPatienceMs = 0) {
         replies: [],
       })),
     );
-  /** Answers whoever waits. */
+  /** Replies to the waiting request, if any. */
   const wake = (name: string): void =>
     watch(
       name,
@@ -127,7 +127,7 @@ function start(log = new MemoryCoordinatorLog(), loadPatienceMs = 0) {
         };
       }),
     );
-  /** The answers since the last look. */
+  /** Returns the responses received since the last call. */
   const seen = async (): Promise<string[]> => {
     await setImmediate();
     return answers.splice(0);

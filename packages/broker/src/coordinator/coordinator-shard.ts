@@ -1,20 +1,22 @@
-// The runtime of a coordinator: one replicated state machine kept in one partition of an internal topic.
+// Runs one coordinator shard: a replicated state machine stored in one partition of an internal topic. Unlike
+// Kafka's CoordinatorRuntime, there is one instance per partition.
 //
-//   request --decide--> Decision { records, changes, replies }        synchronous and pure, on the newest state
+//   request --decide--> Decision { records, changes, replies }     synchronous, pure, on the latest state
 //                          |
-//                          +-> log.append(records)                     in memory, not durable yet
-//                          +-> state.apply(record) ...                 the same code that recovery uses
-//                          +-> state.applyChange(change) ...           what is not stored: members that wait, timers
-//                          +-> replies wait until every append made so far is durable
+//                          +-> log.append(records)                  in memory, not yet durable
+//                          +-> state.apply(record) ...              the same code that loading uses
+//                          +-> state.applyChange(change) ...        soft state: waiting members, timers
+//                          +-> replies are held until all earlier appends are durable
 //
 //   loading --load resolved--> active --close--> unloaded
-//      +------load rejected--> failed                            (requests that come while it loads wait for that, for a while)
+//      +------load rejected--> failed              (requests wait a limited time for loading to finish)
 //
-// Must stay true:
-//   - no answer, not even a refusal or a read, leaves before all that it was decided on is durable;
-//   - a discarded append takes back every change made since, and every request that arrived since is answered UNAVAILABLE; a request that was
-//     waiting before stays where it was, waiting in the restored state: nothing that happened in between can be seen by anyone;
-//   - time acts through `expire`, a decision like any other; nothing else changes the state.
+// Invariants:
+// - No response is sent before the state it depends on is durable. This includes errors and reads.
+// - A discarded append rolls back every later change, and every later request fails with UNAVAILABLE.
+//   Requests that were already waiting keep waiting in the restored state. Clients never observe the
+//   rolled-back changes.
+// - Only decisions change the state. Timeouts are decisions too, made by `expire`.
 import assert from 'node:assert/strict';
 import type { Clock, Random } from '@moldau/runtime';
 import { CoordinatorError } from './coordinator-error.ts';
@@ -25,7 +27,7 @@ import { EarlyRequests } from './early-requests.ts';
 import { EarliestTimer } from './earliest-timer.ts';
 import { UndoLog } from './undo-log.ts';
 
-/** Names a request that has not been answered. Grows with each request of a shard; a state may keep it and reply later. */
+/** Identifies a pending request. IDs increase within a shard. The state may store an ID and reply later. */
 export type ReplyId = number;
 
 export interface Reply {
@@ -33,53 +35,67 @@ export interface Reply {
   readonly answer: unknown;
 }
 
-/** What a decision may know besides the state. */
+/** The inputs of a decision other than the state. */
 export interface DecisionContext {
-  /** Wall-clock time in milliseconds since 1970, for what is stored. */
+  /** Wall-clock time in milliseconds since the Unix epoch, for stored timestamps. */
   readonly nowMs: number;
   /** Subtract this from `nowMs` to decide what has expired (`Clock.expiryLagMs`). Default 0. */
   readonly expiryLagMs?: number | undefined;
-  /** Milliseconds that never go back, for deadlines. */
+  /** Monotonic time in milliseconds, for deadlines. */
   readonly monotonicMs: number;
   readonly random: Random;
-  /** The request that is decided on; a number that nobody waits for when time or leadership is the cause. */
+  /** The request being decided. For a timeout or a leader change, an ID that has no waiting request. */
   readonly reply: ReplyId;
 }
 
 export interface Decision<Change> {
   readonly records: readonly CoordinatorRecord[];
-  /** Changes of the state that are not stored; applied after the records. */
+  /** In-memory state changes that are not written to the log. Applied after the records. */
   readonly changes: readonly Change[];
-  /** Answers to this request and to others that were waiting. Without one for itself the request stays waiting. */
+  /** Responses to this request and to earlier pending ones. A request without a reply stays pending. */
   readonly replies: readonly Reply[];
-  /** What follows in the world outside (markers to be sent, ...), handed to `onEffect` once all that was appended so far is durable. */
+  /** Side effects, such as sending markers. Passed to `onEffect` once all earlier appends are durable. */
   readonly effects?: readonly unknown[];
-  /** The records are part of this producer's open transaction. */
+  /** Set if the records are part of this producer's open transaction. */
   readonly producer?: TransactionalProducer;
-  /** Ends a transaction, instead of `records`. */
+  /** A transaction marker to append instead of `records`. */
   readonly marker?: TransactionMarker;
-  /** The records do not depend on each other and may be appended as several batches. Otherwise they are atomic. Effects need `parts` then. */
+  /**
+   * True if the records are independent and may be split across batches. Otherwise they are written
+   * atomically. A splittable decision must put its effects in `parts`.
+   */
   readonly splittable?: boolean;
-  /** Decisions that have nothing to do with each other, enacted before this one: each keeps its effects whatever becomes of those behind it. */
+  /**
+   * Independent decisions that are executed before this one. Each keeps its effects even if a later one
+   * fails.
+   */
   readonly parts?: readonly Decision<Change>[];
 }
 
-/** A state machine. Whatever requests can observe in it lives in UndoMaps over the UndoLog that it was made with. */
+/**
+ * A coordinator's state machine. All state visible to requests must be held in UndoMaps that share its
+ * UndoLog.
+ */
 export interface CoordinatorState<Change> {
-  /** Applies one record, at recovery or after it was appended. Must not fail on any record that was ever written. */
+  /** Applies a record, during loading or after an append. Must accept any record that was ever written. */
   apply(record: CoordinatorRecord, offset: number, producer: TransactionalProducer | undefined): void;
-  /** Ends the producer's transaction: what its records said counts from now on, or never. Only for states whose records may be part of one. */
+  /**
+   * Commits or aborts the producer's pending records. Required only if the state has transactional records.
+   */
   applyMarker?(producerId: number, committed: boolean): void;
   applyChange(change: Change): void;
-  /** All of the log has been applied; the shard becomes active. */
+  /** Called when the whole log has been applied and the shard becomes active. */
   loaded(context: DecisionContext): Decision<Change>;
-  /** The changes since some position were undone: what is derived from them (deadlines) must be derived again. */
+  /** Called after a rollback. The state must recompute derived data, such as deadlines. */
   rolledBack(monotonicMs: number): void;
-  /** The earliest monotonic time at which `expire` has something to do. */
+  /** Returns the earliest monotonic time at which `expire` has work to do. */
   nextDeadline(): number | undefined;
-  /** What the earliest deadline that is due brings about. */
+  /** Handles the earliest deadline that is due. */
   expire(context: DecisionContext): Decision<Change>;
-  /** That cannot be decided or stored, now or later: the deadline moves, so that it does not hold up all others. False: it cannot. */
+  /**
+   * Postpones the earliest deadline after a non-retriable failure, so that it does not block the others.
+   * Returns false if it cannot be postponed.
+   */
   putOff?(context: DecisionContext): boolean;
 }
 
@@ -87,15 +103,15 @@ export interface CoordinatorShardOptions {
   readonly log: CoordinatorLog;
   readonly clock: Clock;
   readonly random: Random;
-  /** Requests that may wait for an answer at once, waiting for other members included. */
+  /** Maximum number of pending requests, including those that wait for other group members. */
   readonly maxPendingRequests: number;
-  /** How long until a deadline whose records could not be stored is tried again. */
+  /** Delay before retrying a deadline whose records could not be written. */
   readonly retryDelayMs: number;
-  /** So long requests wait for the end of loading before they are refused as LOADING. Absent: none waits. */
+  /** How long requests wait for loading to finish before they fail with LOADING. Default 0. */
   readonly loadPatienceMs?: number;
-  /** Told of failures that no request is answered with: a timer's records could not be stored. */
+  /** Called for failures that belong to no request, such as a failed write for a timeout. */
   readonly onError: (error: unknown) => void;
-  /** Carries out an effect of a decision, which is durable by now. Must not throw; may make requests. */
+  /** Runs a side effect once its decision is durable. Must not throw. May submit new requests. */
   readonly onEffect?: (effect: unknown) => void;
 }
 
@@ -112,13 +128,13 @@ interface Waiter {
   readonly reject: (error: Error) => void;
 }
 
-/** A batch that was appended and has not settled. */
+/** A batch that has been appended but is not yet durable. */
 interface OpenAppend {
   /** The UndoLog's position before the batch was applied. */
   readonly position: number;
-  /** Requests from this one on may depend on the batch. */
+  /** Requests with this ID or a later one may depend on the batch. */
   readonly firstDependent: ReplyId;
-  /** To be sent once the batch is durable. */
+  /** Sent once the batch is durable. */
   readonly replies: Reply[];
   readonly effects: unknown[];
 }
@@ -147,23 +163,25 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
     return this.#status;
   }
 
-  /** Requests without an answer so far. */
   get pendingRequests(): number {
     return this.#waiting.size;
   }
 
-  /** The newest state, which may be ahead of what is durable: for tests and gauges, never for answers. */
+  /** The latest state, which may include changes that are not durable. Use it only for tests and metrics. */
   get state(): State {
     return this.#state;
   }
 
-  /** @throws CoordinatorError when no request could be decided now */
+  /** @throws CoordinatorError if the shard cannot accept requests now */
   assertActive(): void {
     const refusal = this.#refusal();
     if (refusal !== undefined) throw refusal;
   }
 
-  /** Reads the state from the log. Until it resolves requests wait, then are refused as LOADING; if it rejects the shard has failed. */
+  /**
+   * Loads the state from the log. Meanwhile, requests wait for up to `loadWaitMs` and then fail with LOADING.
+   * If loading fails, the status becomes `failed`.
+   */
   async load(): Promise<void> {
     assert(this.#status === 'loading', 'a shard loads once');
     const { clock, loadPatienceMs = 0 } = this.#options;
@@ -200,9 +218,9 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
   }
 
   /**
-   * Decides a request on the newest state.
-   * @returns its answer, once it may be seen
-   * @throws CoordinatorError (rejects) when there is none; the state is then as if the request had never come
+   * Runs `decide` on the latest state.
+   * @returns the response, once the state it depends on is durable
+   * @throws CoordinatorError (as a rejection), in which case the request has had no effect
    */
   request<Answer>(decide: (state: State, context: DecisionContext) => Decision<Change>): Promise<Answer> {
     const early = this.#early.hold(() => this.request<Answer>(decide));
@@ -222,7 +240,7 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
     });
   }
 
-  /** Leadership is over or the broker stops: every request that waits is answered NOT_COORDINATOR. */
+  /** Unloads the shard after a leader change or at shutdown. Pending requests fail with NOT_COORDINATOR. */
   close(): void {
     if (this.#status === 'unloaded') return;
     this.#status = 'unloaded';
@@ -234,7 +252,7 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
     for (const waiter of waiting) waiter.reject(new CoordinatorError(...REFUSALS.unloaded));
   }
 
-  /** Why no request can be decided now. */
+  /** Returns the error for new requests, or undefined if they can be accepted. */
   #refusal(): CoordinatorError | undefined {
     if (this.#status !== 'active') return new CoordinatorError(...REFUSALS[this.#status]);
     const { size } = this.#waiting;
@@ -262,7 +280,7 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
     for (const change of decision.changes) this.#state.applyChange(change);
     const last = this.#open.at(-1);
     if (last !== undefined) {
-      // Not with `push(...)`: there may be more of them than a call can have arguments.
+      // Avoid `push(...)`, because the array may exceed the limit on call arguments.
       for (const reply of decision.replies) last.replies.push(reply);
       for (const effect of decision.effects ?? []) last.effects.push(effect);
       return;
@@ -272,7 +290,7 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
     this.#carryOut(decision.effects ?? []);
   }
 
-  /** @throws what the first that failed did, once all others are enacted */
+  /** Executes every part, then throws the first failure, if any. */
   #enactEach(parts: readonly Decision<Change>[], cause: ReplyId): void {
     const failures: unknown[] = [];
     for (const part of parts) {
@@ -302,7 +320,7 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
     this.#state.applyMarker(marker.producerId, marker.committed);
   }
 
-  /** Returns the offset of what `append` has appended. */
+  /** Runs `append`, tracks the batch as pending and returns its offset. */
   #append(cause: ReplyId, append: (settled: (error?: Error) => void) => number): number {
     const open: OpenAppend = {
       position: this.#undo.position,
@@ -326,7 +344,7 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
 
   #settled(append: OpenAppend, error: Error | undefined): void {
     const index = this.#open.indexOf(append);
-    // Closed, or an append before it was discarded and took this one with it.
+    // The shard was closed, or this append was rolled back together with an earlier one.
     if (index === -1) return;
     if (error !== undefined) {
       this.#rollBack(append, index, error);
@@ -374,7 +392,10 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
     }
   }
 
-  /** A decision that no request asked for. False: nothing can be stored for a while. */
+  /**
+   * Executes a decision that no request triggered. Returns false if the caller must back off before writing
+   * again.
+   */
   #decideByItself(decide: (context: DecisionContext) => Decision<Change>): boolean {
     const id = ++this.#lastReply;
     try {
@@ -389,7 +410,7 @@ export class CoordinatorShard<Change, State extends CoordinatorState<Change>> {
     }
   }
 
-  /** Sets the one timer to the state's earliest deadline. */
+  /** Sets the timer to the state's earliest deadline. */
   #arm(): void {
     if (this.#status !== 'active') return;
     const deadline = this.#state.nextDeadline();

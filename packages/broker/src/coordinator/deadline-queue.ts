@@ -1,5 +1,7 @@
-// One deadline per key, earliest first: a binary heap in which a key whose deadline moved leaves its old entry behind, to be skipped when it
-// surfaces. Moving a deadline costs O(log n); entries left behind never outnumber the live ones by much.
+// A priority queue with one deadline per key.
+//
+// It is a binary heap with lazy deletion. Moving a deadline costs O(log n) and leaves a stale entry, which is
+// skipped when it reaches the top. The heap is rebuilt when stale entries outnumber live ones.
 
 interface Entry<Key> {
   readonly key: Key;
@@ -35,7 +37,7 @@ export class DeadlineQueue<Key> {
   }
 
   #rebuild(): void {
-    // A sorted array is a heap.
+    // A sorted array is a valid heap.
     this.#heap = [...this.#deadlines]
       .map(([key, atMs]) => ({ key, atMs }))
       .sort((left, right) => left.atMs - right.atMs);

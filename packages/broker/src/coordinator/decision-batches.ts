@@ -1,10 +1,12 @@
-// The records of a decision as batches: one, since they are atomic, unless the decision says that they do not depend on each other.
 import assert from 'node:assert/strict';
 import { CoordinatorError } from './coordinator-error.ts';
 import { batchSizeBound, recordSizeBound, type CoordinatorRecord } from './coordinator-log.ts';
 import type { Decision } from './coordinator-shard.ts';
 
-/** @throws CoordinatorError TOO_LARGE: a batch cannot have all that belongs together */
+/**
+ * Groups a decision's records into batches. Only a `splittable` decision can produce more than one.
+ * @throws CoordinatorError TOO_LARGE if records that must be atomic do not fit in one batch
+ */
 export function batchesOf(
   { records, splittable, effects = [] }: Pick<Decision<never>, 'records' | 'splittable' | 'effects'>,
   maxBatchBytes: number,

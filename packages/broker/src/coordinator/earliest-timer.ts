@@ -1,5 +1,7 @@
-// One timer for many deadlines: set to the earliest of them, again and again. A timer that is too early finds nothing to do, and whoever owns it
-// sets it again, so a deadline that moves away costs nothing.
+// A single timer for the earliest of many deadlines.
+//
+// The timer is never moved later. If it fires early, its owner finds nothing due and sets it again.
+// Postponing a deadline therefore costs nothing.
 import type { Clock, Timer } from '@moldau/runtime';
 
 export class EarliestTimer {
@@ -13,7 +15,10 @@ export class EarliestTimer {
     this.#onTime = onTime;
   }
 
-  /** It comes at `atMs` by the monotonic clock, or earlier where it was set to that before. Infinity: there is nothing new to wait for. */
+  /**
+   * Fires at monotonic time `atMs`, unless already set to an earlier time. Pass Infinity if there is no
+   * deadline.
+   */
   setTo(atMs: number): void {
     if (this.#timer !== undefined && this.#atMs <= atMs) return;
     this.cancel();

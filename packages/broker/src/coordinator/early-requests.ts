@@ -1,14 +1,14 @@
-// Requests that come while a coordinator reads its state: each waits for the end of that, for a while. Most clients try again only a few times within a third of a
-// second, and then tell their application.
-//
-//   begin --> [ask][ask] --patience is over--> refused, as the coordinator is loading --> [ask] ... --end: the state is read, or cannot be--> decided, or refused
 import type { Clock, Timer } from '@moldau/runtime';
 
+/**
+ * Holds requests for a limited time while the coordinator loads its state. Most clients retry only a few
+ * times, within about 300 ms, before they report an error to the application.
+ */
 export class EarlyRequests {
   readonly #max: number;
-  /** Undefined: nobody waits (any more). */
+  /** Undefined when requests are not being deferred. */
   #patience: { readonly clock: Clock; readonly ms: number } | undefined;
-  /** Runs while somebody waits. */
+  /** Set while any request is held. */
   #timer: Timer | undefined;
   #waiting: (() => void)[] = [];
 
@@ -16,17 +16,20 @@ export class EarlyRequests {
     this.#max = max;
   }
 
-  /** From now on requests wait, up to so long. */
+  /** Starts deferring requests for up to `ms` milliseconds. */
   begin(clock: Clock, ms: number): void {
     if (ms > 0) this.#patience = { clock, ms };
   }
 
-  /** Asks once it is time to; undefined when there is nothing to wait for, or too many do. */
+  /**
+   * Calls `submit` when loading ends or the wait times out. Returns undefined if not deferring or if the
+   * queue is full.
+   */
   hold<Answer>(ask: () => Promise<Answer>): Promise<Answer> | undefined {
     const patience = this.#patience;
     if (patience === undefined || this.#waiting.length >= this.#max) return undefined;
     this.#timer ??= patience.clock.setTimer(patience.ms, () => {
-      // Those who have waited are refused. Who comes next waits again.
+      // The held requests now fail with LOADING. The next request starts a new wait.
       this.end();
       this.#patience = patience;
     });

@@ -1,15 +1,17 @@
-// Stories that a coordinator tells, compared with how they came out before. What is expected was compared with a real Kafka 4.3.1 (streams groups: 4.4.0), which tells them word by
-// word the same (kafka-*-scenarios.ts); so a change of a golden file is a change of behaviour towards clients.
+// Compares the transcripts of coordinator scenarios with a golden file.
 //
-//   ## name of the story           one after the other in the file
-//   what was asked, and answered
+// Apache Kafka 4.3.1 (4.4.0 for streams groups) produces identical transcripts; see kafka-*-scenarios.ts. A
+// change to a golden file is therefore a change in client-visible behaviour.
 //
-// UPDATE_GOLDEN=1 writes the files anew.
+//   ## scenario name
+//   requests and responses
+//
+// Set UPDATE_GOLDEN=1 to regenerate the files.
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 
-/** One test for each story; `tell` gives what is to stand below its name. */
+/** Registers one test per scenario. `run` returns the scenario's transcript. */
 export async function testStories(
   golden: URL,
   names: readonly string[],

@@ -1,4 +1,4 @@
-// A coordinator's log in memory, for tests: they say when appends become durable, are discarded, or are not taken at all.
+// An in-memory CoordinatorLog. The test controls whether each append is flushed, discarded or rejected.
 import assert from 'node:assert/strict';
 import type { TransactionMarker } from '../partition/transaction-marker.ts';
 import type {
@@ -8,7 +8,7 @@ import type {
   TransactionalProducer,
 } from './coordinator-log.ts';
 
-/** What lies at one offset. */
+/** The entry at one offset. */
 export type StoredEntry =
   | {
       readonly record: CoordinatorRecord;
@@ -56,7 +56,7 @@ export class MemoryCoordinatorLog implements CoordinatorLog {
     return Promise.resolve();
   }
 
-  /** Appends that have not settled. */
+  /** The number of pending appends. */
   get open(): number {
     return this.#open.length;
   }
@@ -69,12 +69,12 @@ export class MemoryCoordinatorLog implements CoordinatorLog {
     return this.#entries;
   }
 
-  /** Makes the oldest `count` open appends durable. */
+  /** Makes the oldest `count` pending appends durable. */
   settle(count = this.#open.length): void {
     for (const { settled } of this.#open.splice(0, count)) settled();
   }
 
-  /** Discards all open appends, as a failed group commit does. */
+  /** Discards all pending appends, as a failed group commit does. */
   discard(error = new Error('the disk is full')): void {
     const discarded = this.#open;
     this.#open = [];
@@ -84,7 +84,7 @@ export class MemoryCoordinatorLog implements CoordinatorLog {
     for (const { settled } of discarded) settled(error);
   }
 
-  /** What a restart finds: the durable records. */
+  /** Returns the log as a restart would find it, with only the durable records. */
   restarted(): MemoryCoordinatorLog {
     const log = new MemoryCoordinatorLog();
     const durable = this.#open[0]?.firstOffset ?? this.#entries.length;

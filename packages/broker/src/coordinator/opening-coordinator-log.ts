@@ -1,5 +1,3 @@
-// The log of a coordinator whose partition is being opened. The coordinator has it as soon as the cluster says who leads, and requests wait for it as they wait for its
-// state to be read: clients that were sent here are not told that they are wrong, which some of them try only three times.
 import assert from 'node:assert/strict';
 import type { TransactionMarker } from '../partition/transaction-marker.ts';
 import type {
@@ -9,11 +7,16 @@ import type {
   TransactionalProducer,
 } from './coordinator-log.ts';
 
+/**
+ * A CoordinatorLog whose partition is still being opened. It lets the coordinator accept requests as soon as
+ * the metadata names this broker as leader. They wait as they do during loading, instead of failing with
+ * NOT_COORDINATOR, which some clients retry only three times.
+ */
 export class OpeningCoordinatorLog implements CoordinatorLog {
   readonly #opened: Promise<CoordinatorLog>;
   #log: CoordinatorLog | undefined;
 
-  /** @param opened never, when others lead before it is open */
+  /** @param opened never resolves if leadership moves before the partition is open */
   constructor(opened: Promise<CoordinatorLog>) {
     this.#opened = opened;
   }

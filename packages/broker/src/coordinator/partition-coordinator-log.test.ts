@@ -1,4 +1,4 @@
-// A coordinator's log in a real partition over the simulated disk.
+// Tests the coordinator log on a real partition and a simulated disk.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LogWorld, TEST_CONFIG, TOPIC_ID } from '../log/local/log-fixture.ts';
@@ -19,7 +19,7 @@ async function open() {
 
 const record = (key: string): CoordinatorRecord => ({ key: Buffer.from(key), value: Buffer.from('value') });
 
-/** Resolves to what is loaded, in order. */
+/** Loads the log and returns a description of each entry, in order. */
 async function loaded(log: PartitionCoordinatorLog): Promise<string[]> {
   const found: string[] = [];
   await log.load({

@@ -1,5 +1,5 @@
-// A coordinator's log kept in a partition of an internal topic: records become one batch, appended like a client's; the end of a transaction becomes a
-// control batch.
+// Implements CoordinatorLog on a partition of an internal topic. Records are appended as one ordinary batch,
+// and a transaction marker as a control batch.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   batchIsControl,
@@ -25,10 +25,10 @@ import type {
   TransactionalProducer,
 } from './coordinator-log.ts';
 
-/** How much of the log is read at a time when the state is loaded, in bytes. */
+/** Bytes per read during loading. */
 const LOAD_CHUNK_BYTES = 1024 * 1024;
 
-/** Until the next try when a database or an object store is away, in ms. */
+/** Backoff between reads while PostgreSQL or object storage is unavailable. */
 const OUTAGE_PAUSE_MS = 500;
 
 export class PartitionCoordinatorLog implements CoordinatorLog {
@@ -65,7 +65,8 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
 
   async load(visitor: LogVisitor): Promise<void> {
     const partition = this.#partition;
-    // What the leader before appended last may be under way still: it becomes part of the log behind what would have been read.
+    // Wait for the previous leader's in-flight appends. Otherwise they would commit after the end of what we
+    // load.
     await partition.settled();
     let offset = partition.logStartOffset;
     while (offset < partition.highWatermark) {
@@ -81,7 +82,10 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
     }
   }
 
-  /** Nobody would load it again, so an outage is waited out. It ends with the log, which is closed when others lead. */
+  /**
+   * Retries for as long as storage is unavailable, because a failed load is never restarted. Closing the log
+   * after a leader change ends the loop.
+   */
   async #read(offset: number, limits: ReadLimits): Promise<LogSlice> {
     for (;;) {
       try {
@@ -97,7 +101,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
     return this.#partition.log.deleteBefore(offset);
   }
 
-  /** Appends one batch, whose offset is known only by where the log ends now. */
+  /** Appends one batch and returns its base offset, which is the log end offset before the append. */
   #append(
     settled: (error?: Error) => void,
     append: (done: (outcome: AppendOutcome) => void) => void,
@@ -119,7 +123,9 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
   }
 }
 
-/** Visits the records from `offset` on in the whole batches of `bytes`; returns the offset behind them. */
+/**
+ * Visits the records at or after `offset`. `bytes` holds complete batches. Returns the next offset to read.
+ */
 function visitBatches(bytes: Uint8Array, offset: number, visitor: LogVisitor): number {
   let next = offset;
   for (let at = 0; at < bytes.length; at += batchSizeInBytes(bytes, at)) {
@@ -143,7 +149,7 @@ function visitRecords(bytes: Uint8Array, at: number, from: number, visitor: LogV
 
 function visitMarker(bytes: Uint8Array, at: number, from: number, visitor: LogVisitor): void {
   const cursor = openBatch(bytes, at);
-  // Compaction may have taken the marker out of its batch, once nothing of its transaction was left.
+  // The batch can be empty. Compaction removes a marker once no records of its transaction remain.
   while (cursor.next()) {
     const marker = readEndTransactionMarker(cursor.key, cursor.value);
     if (marker === undefined || cursor.offset < from) continue;

@@ -1,22 +1,23 @@
-// Sends a story's requests to a broker behind a socket: each over a connection of its own, so that one that waits holds up no other.
+// Sends a scenario's requests to a broker over TCP. Each request uses its own connection, so that a delayed
+// response does not block other requests.
 import { connect } from 'node:net';
 import { responseHeaderVersion, type Codec } from '@moldau/protocol';
 import { Reader } from '@moldau/protocol/reader.ts';
 import { requestFrame } from '@moldau/protocol/request-frame.ts';
 
-/** Who asks, and in which version. */
+/** The API version and client ID of a request. */
 export interface StoryClient {
   readonly apiVersion: number;
   readonly clientId?: string;
 }
 
-/** How requests of one API get their answers. */
+/** Returns a function that sends requests of one API. */
 export type Asks = <Request, Response>(
   request: Codec<Request>,
   response: Codec<Response>,
 ) => (message: Request, client: StoryClient) => Promise<Response>;
 
-/** For the broker at `address`, HOST:PORT. */
+/** Creates senders for the broker at `address` (HOST:PORT). */
 export function asksOf(address: string): Asks {
   const [host = '', port = ''] = address.split(':');
   return (request, response) =>

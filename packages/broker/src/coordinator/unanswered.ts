@@ -1,4 +1,3 @@
-// What a client is told when a coordinator has no answer of its own, of groups and of transactions alike.
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import { CoordinatorError, type CoordinatorErrorCode } from './coordinator-error.ts';
 
@@ -9,7 +8,7 @@ const ERRORS: Readonly<Record<CoordinatorErrorCode, ErrorName>> = {
   TOO_LARGE: 'UNKNOWN_SERVER_ERROR',
 };
 
-/** The error that stands for it. Other errors are defects and are thrown on. */
+/** Maps a CoordinatorError to a Kafka error. Any other error is a bug and is rethrown. */
 export function unanswered(error: unknown): ErrorName {
   if (!(error instanceof CoordinatorError)) throw error;
   return ERRORS[error.code];

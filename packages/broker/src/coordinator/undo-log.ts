@@ -1,22 +1,24 @@
-// How a coordinator's state goes back when records that it has already applied are discarded by the log.
+// Rolls back a coordinator's state when the log discards records that were already applied.
 //
-// Decisions are made on the newest state, which runs ahead of what is durable. Every change of that state is noted here with the value that it
-// replaced; positions number the changes:
+// Decisions use the latest state, which may not be durable yet. The undo log records the previous value of
+// every change. Changes are numbered by position:
 //
-//        forgotten             kept: can be undone
+//        truncated           retained: can be undone
 //   ---------------------|--------------------------|
-//                  firstKept                     position
+//                  firstRetained                 position
 //
-//   append settles as durable   -> forget what lies before the next append that is still open
-//   append is discarded         -> roll back to where the decision that made it began
+//   append becomes durable   -> truncate up to the next pending append
+//   append is discarded      -> roll back to the start of its decision
 //
-// All mutable state of a coordinator that requests can observe lives in UndoMaps over one UndoLog; values in the maps never change in place.
+// Invariants:
+// - All mutable coordinator state visible to requests is held in UndoMaps that share one UndoLog.
+// - Values in the maps are never mutated in place.
 import assert from 'node:assert/strict';
 
 interface Change {
   readonly map: Restorable;
   readonly key: unknown;
-  /** The value before, or ABSENT. */
+  /** The previous value, or ABSENT. */
   readonly previous: unknown;
 }
 
@@ -30,12 +32,12 @@ export class UndoLog {
   #changes: Change[] = [];
   #firstKept = 0;
 
-  /** The number of changes ever made: where a roll back to now would go. */
+  /** The total number of changes. Pass it to `rollBackTo` later to return to the current state. */
   get position(): number {
     return this.#firstKept + this.#changes.length;
   }
 
-  /** How many changes are kept. */
+  /** The number of retained changes. */
   get size(): number {
     return this.#changes.length;
   }
@@ -44,7 +46,7 @@ export class UndoLog {
     this.#changes.push({ map, key, previous });
   }
 
-  /** Takes back every change from `position` on, newest first. */
+  /** Undoes every change from `position` on, newest first. */
   rollBackTo(position: number): void {
     assert(
       position >= this.#firstKept && position <= this.position,
@@ -57,7 +59,7 @@ export class UndoLog {
     }
   }
 
-  /** Gives up undoing what was changed before `position`. */
+  /** Drops the changes before `position`. They can no longer be undone. */
   forgetBefore(position: number): void {
     assert(position <= this.position, 'cannot forget what has not happened');
     if (position <= this.#firstKept) return;
@@ -66,13 +68,16 @@ export class UndoLog {
   }
 }
 
-/** A Map whose changes are noted in an UndoLog. A roll back restores its content; the order of entries may differ. */
+/** A Map that records its changes in an UndoLog. A rollback restores the entries but not their order. */
 export class UndoMap<Key, Value> {
   readonly #log: UndoLog;
   readonly #map = new Map<Key, Value>();
   readonly #changed: ((before: Value | undefined, after: Value | undefined) => void) | undefined;
 
-  /** @param changed told of every change, an undone one too: for sums over the values */
+  /**
+   * @param onChange called before every change, including rollbacks. Use it to maintain totals over the
+   *   values.
+   */
   constructor(log: UndoLog, changed?: (before: Value | undefined, after: Value | undefined) => void) {
     this.#log = log;
     this.#changed = changed;

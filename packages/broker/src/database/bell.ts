@@ -1,9 +1,8 @@
-// Listens to one channel of notifications, on a connection of its own that is made anew whenever it breaks.
+// Subscribes to one LISTEN/NOTIFY channel on a dedicated connection, and reconnects when that connection
+// fails. A periodic ping detects a connection that has died silently.
 //
-//   connect, LISTEN --> rings once --> rings with every notification --> the connection breaks --> after a pause from the beginning
-//                                      now and then a small question: a connection that died silently is found
-//
-// Must stay true: whatever was notified while there was no connection is followed by a ring.
+// Invariants: the callback also runs after every connect, so notifications missed while disconnected are not
+// lost.
 import type { Clock, Timer } from '@moldau/runtime';
 import type { Connect, Connection } from './connection.ts';
 
@@ -48,7 +47,7 @@ export class Bell {
         this.#checkLater(connection);
       }
     } catch {
-      // Why is told by whoever needs the database: the bell is only to be quick.
+      // Notifications only reduce latency. Other users of the database report the outage.
       if (this.#connection === undefined) this.#again();
       else this.#connection.close();
     }

@@ -1,6 +1,7 @@
-// A list of byte strings in PostgreSQL's binary form of `bytea[]`: what many partitions write goes as it is, in one value.
+// Encodes byte strings in PostgreSQL's binary `bytea[]` format, which avoids escaping. All numbers are
+// big-endian int32.
 //
-//   dimensions 1 | has nulls 0 | element type 17 | count | first index 1 | length, bytes | length, bytes ...      all numbers int32, big-endian
+//   dimensions 1 | has nulls 0 | element type 17 | count | lower bound 1 | length, bytes | length, bytes ...
 
 const HEADER_BYTES = 20;
 const BYTEA = 17;

@@ -29,7 +29,7 @@ const LIMIT = statement(`
   order by value limit 1`);
 
 export interface ConnectionLimit {
-  /** Which limit it is, for messages. */
+  /** The name of the limit, for messages. */
   readonly name: string;
   readonly value: number;
 }
@@ -91,8 +91,9 @@ function tooFewConnections(
 }
 
 /**
- * A pooler that reuses the most recent session gives two clients the same backend. One that rotates its
- * sessions gives one client different backends. Asking forwards and then backwards detects both.
+ * A pooler that reuses the most recent session gives two clients the same backend. A pooler that rotates its
+ * sessions gives one client different backends. Querying the connections forwards and then backwards detects
+ * both.
  */
 async function hasOwnSessions(connections: readonly Connection[]): Promise<boolean> {
   const backends = new Map<Connection, number>();

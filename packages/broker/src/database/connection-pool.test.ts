@@ -32,7 +32,7 @@ describe('the connections to the database', () => {
     pool = new ConnectionPool(clock, connect, { connections: 2, waitMs: 1000 });
   });
 
-  /** Uses a connection until `end` is called. */
+  /** Holds a connection until `end` is called. */
   const use = (): { readonly end: () => void; readonly done: Promise<Connection> } => {
     const { promise, resolve } = Promise.withResolvers<void>();
     const done = pool.use(async (connection) => {

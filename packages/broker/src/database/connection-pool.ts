@@ -1,8 +1,10 @@
-// The connections that statements and transactions take turns on. Made when they are needed, kept as long as they work and are used: PostgreSQL has a
-// process for each, and few to give to many brokers.
+// The connection pool for statements and transactions. Connections are opened on demand and closed when
+// unused, because each one costs PostgreSQL a process.
 //
-// Must stay true: nobody waits for ever, and a connection that broke takes along those that are idle: the server it led to is probably gone, and each
-// of them would cost the next one who asks as long as it takes to find out.
+// Invariants:
+// - Waiting for a connection times out.
+// - When a connection fails, all idle connections are closed too. Their server is probably down, and each
+//   would otherwise cost a caller a timeout.
 import type { Clock } from '@moldau/runtime';
 import type { Connect, Connection } from './connection.ts';
 import { DatabaseError } from './database.ts';
@@ -16,7 +18,7 @@ interface Idle {
 
 export interface PoolSettings {
   readonly connections: number;
-  /** For a connection to become free. */
+  /** How long to wait for a free connection. */
   readonly waitMs: number;
 }
 
@@ -24,11 +26,11 @@ export class ConnectionPool {
   readonly #clock: Clock;
   readonly #connect: Connect;
   readonly #settings: PoolSettings;
-  /** The last to come is the first to be used again. */
+  /** Used as a stack, so that surplus connections age out. */
   readonly #idle: Idle[] = [];
-  /** In the order in which they came: each is given a connection, or the place of one that ended. */
+  /** In FIFO order. Each waiter receives a connection, or undefined if it should open one in a freed slot. */
   readonly #waiting = new Set<(connection: Connection | undefined) => void>();
-  /** Connections, and places for one that is being made. */
+  /** Slots in use, including connections that are being opened. */
   #places = 0;
   #closed = false;
 
@@ -38,7 +40,10 @@ export class ConnectionPool {
     this.#settings = settings;
   }
 
-  /** Lends a connection to `work`. @throws DatabaseError (rejects) `UNAVAILABLE` when there is none, or what `work` throws */
+  /**
+   * Runs `work` with a pooled connection.
+   * @throws DatabaseError `UNAVAILABLE` if no connection is available, or the error from `work`
+   */
   async use<Result>(work: (connection: Connection) => Promise<Result>): Promise<Result> {
     const connection = await this.#take();
     try {
@@ -63,7 +68,7 @@ export class ConnectionPool {
     return this.#make();
   }
 
-  /** For a place that has been taken. */
+  /** Opens a connection in a slot that the caller holds. */
   async #make(): Promise<Connection> {
     try {
       if (this.#closed) throw new DatabaseError('UNAVAILABLE', 'The database was closed.');

@@ -1,17 +1,23 @@
-// One connection to a database, as the parts of `PostgresDatabase` share them out.
+// The interface of a single database connection.
 import type { Queries } from './database.ts';
 
 export interface Connection extends Queries {
-  /** It is of no use any more. */
+  /** True once the connection is closed or has failed. */
   readonly ended: boolean;
-  /** Ends the transaction that was begun. @throws DatabaseError (rejects) `REFUSED` when a statement of it had failed: it was rolled back */
+  /**
+   * Commits the current transaction.
+   * @throws DatabaseError `REFUSED` if one of its statements had failed, so that it was rolled back
+   */
   commit(): Promise<void>;
-  /** Told once, also when `close` ends it. */
+  /** Registers a callback that runs once when the connection fails or is closed. */
   onEnded(callback: () => void): void;
   onNotified(callback: () => void): void;
-  /** What was asked for is answered first, if the connection still works. */
+  /** In-flight statements complete first if the connection still works. */
   close(): void;
 }
 
-/** @param ordered statements are sent without waiting for the answers to those before. @throws DatabaseError (rejects) */
+/**
+ * @param ordered if true, statements are pipelined
+ * @throws DatabaseError
+ */
 export type Connect = (ordered: boolean) => Promise<Connection>;

@@ -1,11 +1,16 @@
-// PostgreSQL as the cluster engine sees it: statements that are prepared once, transactions, a bell, and errors that say what the one who asked may
-// conclude from them.
+// The cluster engine's interface to PostgreSQL: prepared statements, transactions, notifications and
+// classified errors.
 //
-// Must stay true: an error never hides that something may have been done. Whoever gets `UNKNOWN` for a write looks up what became of it, in a statement
-// that writes something itself: rows whose commit a synchronous standby has not got yet may be seen after a crash of the server, and only a later
-// commit that is acknowledged proves that the standby has them too.
+// Invariants:
+// - An error never hides that a statement may have taken effect.
+// - After `UNKNOWN` for a write, the caller must determine the outcome with a statement that also writes.
+//   After a server crash, a read can see rows that the synchronous standby lacks. Only a later acknowledged
+//   commit proves that the standby has them.
 
-/** What a statement is given: bytes go as they are, numbers are safe integers, arrays become PostgreSQL's (`unnest($1::bigint[])`). */
+/**
+ * A statement parameter. Numbers must be safe integers. Arrays become PostgreSQL arrays, as in
+ * `unnest($1::bigint[])`.
+ */
 export type Value =
   | null
   | boolean
@@ -13,46 +18,59 @@ export type Value =
   | string
   | Uint8Array
   | readonly (null | boolean | number | string)[]
-  /** For `bytea[]`; these go as they are, too. */
+  /** Sent as a binary `bytea[]`. */
   | readonly Uint8Array[];
 
 export interface Statement {
-  /** Names the text: the server prepares it once a connection. '': it is not kept; the text may be several statements then, if there are no values. */
+  /**
+   * The name under which each connection prepares the statement. If empty, it is not prepared, and a text
+   * without parameters may contain several statements.
+   */
   readonly name: string;
-  /** With `$1` ... for the values. One statement, which is a transaction by itself. It names its columns: `*` would break when a migration adds one. */
+  /**
+   * The SQL, with `$1`, `$2` and so on as placeholders. List columns explicitly, because `*` breaks when a
+   * migration adds one.
+   */
   readonly text: string;
-  /** Longer than this nobody waits for an answer: it is `UNKNOWN` then, and the connection is given up. Otherwise what the database was opened with. */
+  /**
+   * The client-side timeout. On expiry the result is `UNKNOWN` and the connection is closed. Defaults to the
+   * database's timeout.
+   */
   readonly limitMs?: number;
 }
 
 export interface Queries {
   /**
-   * The rows, by column name; int8 and numeric as numbers, bytea as bytes, json parsed. Large bytes cost a third when they are asked for as
-   * `encode(bytes, 'base64')`. @throws DatabaseError (rejects)
+   * Returns the rows, keyed by column name. int8 and numeric become numbers, bytea becomes bytes, and json is
+   * parsed. Selecting large values as `encode(bytes, 'base64')` is about three times cheaper.
+   * @throws DatabaseError
    */
   query<Row extends object>(statement: Statement, values?: readonly Value[]): Promise<readonly Row[]>;
 }
 
 export interface Database extends Queries {
-  /** Where it is, for messages: host, port and database, no credentials. */
+  /** The host, port and database name, for messages. Contains no credentials. */
   readonly name: string;
   /**
-   * Everything that `work` does, or nothing. It may run again, from its beginning, after a conflict with others. `UNKNOWN` is only thrown when the commit
-   * itself had no answer. A process that stops in the middle holds up others for a few seconds: what one statement can do, one statement should.
-   * @throws DatabaseError (rejects), or what `work` throws
+   * Runs `work` in a transaction, and reruns it after a conflict. `UNKNOWN` is thrown only if the commit
+   * itself got no response. Prefer a single statement, because a process that pauses inside a transaction
+   * blocks others for seconds.
+   * @throws DatabaseError, or the error from `work`
    */
   transaction<Result>(work: (queries: Queries) => Promise<Result>): Promise<Result>;
   /**
-   * A connection of its own, on which statements are carried out in the order in which they were asked for, without waiting for each other's answers.
-   * One that fails does not stop those behind it. The connection is made anew when it broke; whatever was under way then has failed with `UNKNOWN`.
+   * Opens a dedicated connection that pipelines statements and executes them in order. A failed statement
+   * does not affect later ones. If the connection fails, in-flight statements fail with `UNKNOWN` and the
+   * next statement reconnects.
    */
   ordered(): OrderedQueries;
   /**
-   * Calls `heard` when somebody notifies the channel, and each time the connection for it was made anew, since something may have been missed.
-   * Notifying makes commits wait for each other: it is for what is rare. @returns what ends it
+   * Calls `listener` for each notification on the channel, and after each connect in case one was missed.
+   * NOTIFY serializes commits, so use it only for rare events.
+   * @returns a function that unsubscribes
    */
   listen(channel: string, heard: () => void): () => void;
-  /** What is under way may still be answered; what is asked for later fails. */
+  /** In-flight statements may still complete. Later ones fail. */
   close(): Promise<void>;
 }
 
@@ -61,17 +79,19 @@ export interface OrderedQueries extends Queries {
 }
 
 /**
- * - `UNAVAILABLE`  the server was not reached, or said that it does not serve now: nothing was done, try again later
- * - `UNKNOWN`      the connection ended, or time was up, while the statement was under way: it was carried out, or not, or will be
- * - `CONFLICT`     others came in between (deadlock, serialization, a lock): nothing was done, try again now
- * - `REFUSED`      the server said no, for good (a constraint, a permission, an unknown table): nothing was done; `sqlState` says why
+ * - `UNAVAILABLE`: the server is unreachable or not serving. Nothing was executed. Retry later.
+ * - `UNKNOWN`: the connection failed or timed out during the statement. It may have been executed, or may
+ *   still be.
+ * - `CONFLICT`: a deadlock, serialization failure or lock timeout. Nothing was executed. Retry now.
+ * - `REFUSED`: a permanent error, such as a constraint violation or missing permission. Nothing was executed.
+ *   See `sqlState`.
  */
 export type DatabaseErrorCode = 'UNAVAILABLE' | 'UNKNOWN' | 'CONFLICT' | 'REFUSED';
 
 export class DatabaseError extends Error {
   override readonly name = 'DatabaseError';
   readonly code: DatabaseErrorCode;
-  /** PostgreSQL's five characters, if it answered. */
+  /** The SQLSTATE code, if the server responded. */
   readonly sqlState: string | undefined;
   constructor(
     code: DatabaseErrorCode,

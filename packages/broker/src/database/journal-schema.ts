@@ -1,18 +1,16 @@
-// A commit of many partitions is one row of `journal`; what it has of each partition is put where that belongs later, many commits together.
+// The journal tables. A commit of many partitions writes one `journal` row and advances `writers.turn`, the
+// writer's fencing token. Materialization later moves many commits into `batches` and updates `partitions`.
 //
-//   commit --> journal --settle--> batches      one row a partition, with what all those commits had of it
-//          \-> writers.turn   \--> partitions   where it ends, and how large it is
+// The token also advances when a partition is taken from the writer or changes epoch. A commit that presents
+// the current token has therefore seen every change to its partitions. See `TurnSequencer`.
 //
-// Whose turn it is says all about who may write: it moves with each commit, and whenever partitions are taken from the process or change their epoch. A commit that
-// names the turn therefore knows of everything that happened to any of its partitions, or does nothing (log/cluster/turn-sequencer.ts).
-//
-// Must stay true:
-//   - rows are locked in this order: writers, journal, partitions, each by id;
-//   - no row of `writers` is deleted, and its turn only grows: its process may be idle or paused, not dead, and would make it anew with any turn, below those
-//     that it and its followers have seen;
-//   - a turn that ends without a commit moves on by a random number: after a failover to a standby that lacked some commits none of their turns comes again, so that
-//     the process finds out with its next commit.
-/** A turn that ends without a commit. */
+// Invariants:
+// - Rows are locked in this order: `writers`, `journal`, `partitions`, each by ID.
+// - `writers` rows are never deleted, and tokens only increase. A paused process would otherwise recreate its
+//   row with a token lower than those that it and its followers have seen.
+// - Fencing advances a token by a random amount. After a failover to a standby that lacked some commits,
+//   their tokens do not recur, so the writer's next commit detects the loss.
+/** The SQL expression for a writer's token after it is fenced. */
 export const ENDED_TURN = 'turn + 1 + floor(random() * 1e9)::bigint';
 
 export const JOURNAL_SCHEMA = `

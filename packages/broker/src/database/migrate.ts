@@ -1,13 +1,11 @@
-// Brings the tables to the version that this program knows, or says why it cannot work on them. `schema.ts` has the steps and the rule for programs of
-// several versions on one schema.
+// Applies the missing schema migrations in one transaction, or fails if the schema is too new for this
+// version of Moldau.
 //
-//   lock --> make schema and list of steps --> too new? refuse --> each missing step --> commit: all of it or nothing
-//
-// Must stay true: of processes that start together one does it, and the others wait until it is done.
+// Invariants: if several processes start together, one migrates and the others wait for it.
 import { DatabaseError, type Database, type Queries } from './database.ts';
 import { MIGRATIONS, type Migration } from './schema.ts';
 
-/** Steps may have to go through large tables. */
+/** A migration may have to scan large tables. */
 const STEP_LIMIT_MS = 3_600_000;
 
 const LOCK = {
@@ -16,7 +14,10 @@ const LOCK = {
     pg_advisory_xact_lock(hashtextextended('moldau ' || current_setting('search_path'), 0))`,
   limitMs: STEP_LIMIT_MS,
 };
-/** The right to make a schema is only needed when there is none. A step waits for a table no longer than others can wait behind it; then all begins anew. */
+/**
+ * Permission to create a schema is needed only if it is missing. The short lock timeout keeps a migration
+ * from blocking other statements. On timeout, the transaction is retried.
+ */
 const PREPARE = {
   name: '',
   text: `
@@ -34,14 +35,14 @@ const MADE = {
   name: '',
   text: 'select coalesce(max(version), 0) as version, coalesce(max(needs), 0) as needs from migrations',
 };
-/** Who is at work and knows less than a step needs. */
+/** Lists the hosts of live processes whose schema version is below $1. */
 const OLDER = {
   name: '',
   text: `select string_agg(distinct host, ', ') as hosts from sessions where schema_version < $1 and lease_end > clock_timestamp()`,
 };
-/** A session begins under the same lock (metadata/postgres/sessions.ts). */
+/** Starting a session takes the same lock. */
 const BLOCK_NEW_SESSIONS = { name: '', text: 'lock table broker_ids in share row exclusive mode' };
-/** An expired lease can still be renewed, so every session counts. */
+/** An expired lease can still be renewed, so every session is considered. */
 const RAISE_NEEDS = {
   name: '',
   text: `update migrations set needs = $1 where version = $1
@@ -49,7 +50,7 @@ const RAISE_NEEDS = {
 };
 const NOTE = { name: '', text: 'insert into migrations (version, name, needs) values ($1, $2, $3)' };
 
-/** @throws DatabaseError (rejects) `REFUSED` when programs of this version cannot work on the tables, or may not make them */
+/** @throws DatabaseError `REFUSED` if the schema is incompatible or the role may not create it */
 export function migrate(database: Database, steps: readonly Migration[] = MIGRATIONS): Promise<void> {
   const known = steps.at(-1)?.version ?? 0;
   return database.transaction(async (queries) => {

@@ -1,4 +1,4 @@
-// The database's half of bucket ownership. docs/internals/bucket-ownership.md describes the protocol.
+// The tables for bucket ownership. See docs/internals/bucket-ownership.md for the protocol.
 
 export const OWNERSHIP_SCHEMA = `
   create table ownership (

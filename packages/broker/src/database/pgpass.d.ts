@@ -1,6 +1,6 @@
-// The library has no types of its own.
+// Type declarations for pgpass, which ships none.
 declare module 'pgpass' {
-  /** Looks for the password of a connection (host, port, database, user) in the user's password file. */
+  /** Looks up the password for a connection (host, port, database, user) in the user's password file. */
   export default function readPasswordFile(
     connection: object,
     found: (password: string | undefined) => void,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { postgresAddresses } from './postgres-address.ts';
 
-/** With only these of the variables that PostgreSQL's programs read. */
+/** Parses the URL with only the given PG* environment variables set. */
 async function addresses(
   url: string,
   variables: Record<string, string> = {},

@@ -1,9 +1,11 @@
-// Where PostgreSQL is and who we are there, from a URL as psql takes it and, for what that leaves out, from the PG* variables and the password file.
+// Parses a PostgreSQL URL as psql does. Missing parts come from the PG* environment variables and the
+// password file.
 //
 //   postgres://user:password@first:5432,second:5432/database?sslmode=verify-full&sslrootcert=/etc/ca.pem
-//                            \_________________/ of several servers, the first that is no standby is used
 //
-// Must stay true: `name` holds no credentials, and nothing else of this goes into messages or logs.
+// With several hosts, the first one that is not a standby is used.
+//
+// Invariants: `name` contains no credentials, and no other part of an address appears in messages or logs.
 import type { ClientConfig } from 'pg';
 import { DatabaseError } from './database.ts';
 
@@ -15,11 +17,14 @@ export interface PostgresAddress {
 
 const FORM = /^(postgres(?:ql)?:\/\/(?:[^/?]*@)?)([^/?]*)(.*)$/;
 
-/** One for each server that the URL names. @throws DatabaseError `REFUSED` (rejects) when it is no such URL */
+/**
+ * Returns one address per host in the URL.
+ * @throws DatabaseError `REFUSED` if the URL is invalid
+ */
 export async function postgresAddresses(url: string): Promise<readonly PostgresAddress[]> {
   const [, before, hosts, after] = FORM.exec(url) ?? [];
   if (before === undefined || hosts === undefined || after === undefined) throw notAnAddress();
-  // A password with a slash in it: its rest would be taken for the name of the database, and be told.
+  // An unescaped slash in the password would make the rest of it the database name, which is logged.
   if (/^[^?]*@/.test(after)) throw notAnAddress();
   return Promise.all(hosts.split(',').map((host) => addressOf(`${before}${host}${after}`)));
 }
@@ -27,7 +32,7 @@ export async function postgresAddresses(url: string): Promise<readonly PostgresA
 async function addressOf(url: string): Promise<PostgresAddress> {
   const { Client } = await import('pg');
   const config = await configOf(url);
-  // Not to connect: it has worked the variables in.
+  // The client is created only to resolve the environment variables. It never connects.
   const { host, port, database, password } = new Client(config);
   const name = `${host}:${port}/${database ?? ''}`;
   return { name, config: password ? config : { ...config, password: fromPasswordFile } };
@@ -35,19 +40,19 @@ async function addressOf(url: string): Promise<PostgresAddress> {
 
 async function configOf(url: string): Promise<ClientConfig> {
   const { parseIntoClientConfig } = await import('pg-connection-string');
-  // The library means the same by all of these, encryption and a certificate that is checked, but warns of those that psql takes less seriously.
+  // pg treats all of these modes as verify-full, but warns about them because psql is less strict.
   const strict = url.replace(/([?&]sslmode=)(?:prefer|require|verify-ca)(?=&|$)/, '$1verify-full');
   try {
     return parseIntoClientConfig(strict);
   } catch (error) {
-    // It is no cause of what is thrown: it may hold the URL.
+    // Do not attach the error as a cause, because it may contain the URL.
     const { path } = error as { path?: unknown };
     if (typeof path !== 'string') throw notAnAddress();
     throw new DatabaseError('REFUSED', `The file ${path}, which PostgreSQL's address names, cannot be read.`);
   }
 }
 
-/** As the library would do by itself, which warns of it: that will end with its next version. */
+/** pg can read the password file itself, but that is deprecated and logs a warning. */
 async function fromPasswordFile(connection?: object): Promise<string> {
   const { default: readPasswordFile } = await import('pgpass');
   const password = await new Promise<string | undefined>((resolve) => {

@@ -1,7 +1,9 @@
-// One connection to PostgreSQL: made to the first server that is no standby, asked until it breaks, then of no use.
+// A single connection to the first PostgreSQL server that is not a standby. It cannot be reused after a
+// failure.
 //
-// Must stay true: an answer counts only when the server has committed and, where it has a synchronous standby, that standby has it. Somebody who cancels the
-// waiting for the standby makes the server answer as if it had; it says so in a notice, and the answer is `UNKNOWN` here.
+// Invariants: a statement succeeds only after the server, and its synchronous standby if any, has committed.
+// If the wait for the standby is canceled, PostgreSQL reports success and only sends a notice. This module
+// turns that into `UNKNOWN`.
 import type { Clock } from '@moldau/runtime';
 import { Client, types, type CustomTypesConfig, type QueryResult } from 'pg';
 import { encodeByteArrays } from './byte-arrays.ts';
@@ -13,13 +15,13 @@ import { connectionError, sqlStateOf, statementError } from './postgres-error.ts
 export interface ConnectionSettings {
   readonly schema: string;
   readonly clock: Clock;
-  /** For a connection to be made. */
+  /** The connect timeout. */
   readonly connectMs: number;
-  /** For a statement, by the server's clock; a second more by ours. */
+  /** The server-side statement timeout. The client waits one second longer. */
   readonly statementMs: number;
 }
 
-/** Whoever stops between the statements of a transaction, others wait for: his transaction is rolled back after so long. */
+/** A process that pauses inside a transaction blocks others, so the server rolls back after this time. */
 const IDLE_IN_TRANSACTION_MS = 3000;
 const ANSWER_MS = 1000;
 const KEEP_ALIVE_AFTER_MS = 10_000;
@@ -43,12 +45,15 @@ const BEGIN_SESSION = {
     set_config('bytea_output', 'hex', false), ${PIN}, pg_is_in_recovery() as standby`,
 };
 const COMMIT = { name: '', text: 'commit' };
-/** What the server's backend says when it stops to wait for a synchronous standby. Its words are translated, this is not. */
+/**
+ * The server routine that reports a canceled wait for the standby. Unlike the message text, this name is not
+ * localized.
+ */
 const STANDBY_NOT_WAITED_FOR = 'SyncRepWaitForLSN';
-/** The server has become a standby: the next connection may find another. */
+/** SQLSTATE for a write on a standby. The next connection may find the new primary. */
 const READ_ONLY = '25006';
 
-/** @throws DatabaseError (rejects) */
+/** @throws DatabaseError */
 export async function connectPostgres(
   addresses: readonly PostgresAddress[],
   settings: ConnectionSettings,
@@ -119,7 +124,7 @@ class PostgresConnection implements Connection {
     this.#pinnedAtMs = clock.monotonic();
     this.#database = database;
     this.#client = client;
-    // Whoever has asked for something gets the error, too.
+    // Pending queries also receive the error.
     client.on('error', () => this.close());
     client.on('end', () => this.close());
     client.on('notice', ({ routine }) => {
@@ -144,7 +149,7 @@ class PostgresConnection implements Connection {
       else await repinned;
     }
     const result = await this.#run(statement, values);
-    // Of several statements there are several results, which nobody asks for.
+    // A multi-statement text returns several results, which no caller needs.
     return Array.isArray(result) ? [] : (result.rows as Row[]);
   }
 
@@ -166,7 +171,7 @@ class PostgresConnection implements Connection {
   close(): void {
     if (this.#ended) return;
     this.#ended = true;
-    // How it ends is nobody's concern any more.
+    // Errors during close are irrelevant.
     this.#client.end().catch(() => undefined);
     for (const callback of this.#whenEnded) callback();
   }
@@ -192,12 +197,13 @@ function sent(value: Value): unknown {
   if (!Array.isArray(value)) return value;
   const list = value as readonly unknown[];
   if (list[0] instanceof Uint8Array) return encodeByteArrays(list as readonly Uint8Array[]);
-  // The library looks at every element for what has to be quoted, which a commit of a thousand partitions feels.
+  // Format number arrays here. pg checks every element for quoting, which is slow for a commit of 1,000
+  // partitions.
   if (typeof list[0] !== 'number') return list;
   return `{${(list as readonly (number | null)[]).map((item) => item ?? 'NULL').join(',')}}`;
 }
 
-/** By PostgreSQL's numbers of types: int8 and numeric come as numbers, which the library does not trust anyone to want. */
+/** The type OIDs of int8 and numeric, which pg would return as strings. */
 const NUMBERS: ReadonlySet<number> = new Set([20, 1700]);
 const LISTS_OF_NUMBERS: ReadonlySet<number> = new Set([1016, 1231]);
 
@@ -209,7 +215,7 @@ const PARSERS: CustomTypesConfig = {
   }) as CustomTypesConfig['getTypeParser'],
 };
 
-/** `{1,2,NULL}`, of one dimension. */
+/** Parses a one-dimensional array such as `{1,2,NULL}`. */
 function numbers(text: string): (number | null)[] {
   const list = text.slice(1, -1);
   return list === '' ? [] : list.split(',').map((item) => (item === 'NULL' ? null : Number(item)));

@@ -11,7 +11,7 @@ after(() => real.drop());
 
 const clock = new NodeClock();
 const one = (text: string): { name: string; text: string } => ({ name: '', text });
-/** For a machine with much else to do. */
+/** Generous timeouts for a busy test machine. */
 const PATIENT = { connectMs: 60_000, statementMs: 60_000 };
 const failsWith = (code: DatabaseErrorCode): object => ({ name: 'DatabaseError', code });
 
@@ -94,7 +94,8 @@ describe('PostgreSQL as a database', { skip: real.missing }, () => {
       }),
       /changed my mind/,
     );
-    // The second fails the transaction; that somebody overlooks it does not make it one that was committed.
+    // The second insert aborts the transaction. Ignoring its error must not make the commit appear
+    // successful.
     await assert.rejects(
       database.transaction(async (queries) => {
         await queries.query(insert, [3]);

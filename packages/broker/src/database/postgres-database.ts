@@ -1,6 +1,7 @@
-// PostgreSQL as a `Database`: a few connections for single statements and transactions, one for each order of statements, one for each bell.
+// The PostgreSQL implementation of `Database`. It uses a small pool for statements and transactions, plus a
+// dedicated connection for each ordered pipeline and each notification listener.
 //
-// The libraries are loaded when a database is opened, so that a broker without one neither waits for them nor has them in memory.
+// The pg libraries are imported on first use, so a broker in local mode does not load them.
 import type { Clock } from '@moldau/runtime';
 import { Bell } from './bell.ts';
 import { checkConnections, type ConnectionLimit } from './connection-check.ts';
@@ -16,27 +17,33 @@ import {
 } from './database.ts';
 
 export interface PostgresOptions {
-  /** `postgres://user@host:port/database`, see postgres-address.ts. */
+  /** `postgres://user@host:port/database`. Several hosts may be separated by commas. */
   readonly url: string;
   readonly clock: Clock;
-  /** Where all tables lie; a letter, then letters, digits and `_`. Default `moldau`. */
+  /**
+   * The schema that holds all tables: a lowercase letter, then lowercase letters, digits and `_`. Default
+   * `moldau`.
+   */
   readonly schema?: string;
-  /** At most so many at once for statements and transactions; orders and bells have their own. Default 5. */
+  /** The pool size, excluding dedicated connections. Default 5. */
   readonly connections?: number;
-  /** For a connection to be made. Default 3,000. */
+  /** The connect timeout. Default 3,000. */
   readonly connectMs?: number;
-  /** For a statement without a limit of its own. Default 8,000. */
+  /** The default statement timeout. Default 8,000. */
   readonly statementMs?: number;
 }
 
 const SCHEMA = /^[a-z][a-z0-9_]{0,62}$/;
-/** Others can only come in between so often before something is wrong. */
+/** The maximum number of attempts for a transaction that keeps conflicting. */
 const ATTEMPTS = 10;
 const STATEMENT_MS = 8000;
 const BEGIN = { name: '', text: 'begin' };
 const ROLLBACK = { name: '', text: 'rollback' };
 
-/** Connects once, to find out whether that works. @throws DatabaseError (rejects) */
+/**
+ * Connects once to verify the options.
+ * @throws DatabaseError
+ */
 export async function openPostgres(options: PostgresOptions): Promise<Database> {
   const { clock, connections = 5, statementMs = STATEMENT_MS } = options;
   const { name, connect } = await createConnector(options);
@@ -45,7 +52,10 @@ export async function openPostgres(options: PostgresOptions): Promise<Database> 
   return new PostgresDatabase(name, clock, connect, pool);
 }
 
-/** Runs the checks of connection-check.ts. Call it before `openPostgres`. @throws DatabaseError (rejects) */
+/**
+ * Checks the server's connection limit and pooler mode. Call this before `openPostgres`.
+ * @throws DatabaseError
+ */
 export async function checkPostgresConnections(options: PostgresOptions): Promise<ConnectionLimit> {
   const { name, connect } = await createConnector(options);
   return checkConnections(name, connect);
@@ -127,7 +137,7 @@ async function inTransaction<Result>(
     result = await work(connection);
   } catch (error) {
     await connection.query(ROLLBACK).catch(() => connection.close());
-    // The commit was never asked for, so it is known that nothing was done.
+    // COMMIT was never sent, so the transaction definitely had no effect.
     if (!(error instanceof DatabaseError) || error.code !== 'UNKNOWN') throw error;
     throw new DatabaseError('UNAVAILABLE', error.message, { cause: error, sqlState: error.sqlState });
   }
@@ -135,7 +145,7 @@ async function inTransaction<Result>(
   return result;
 }
 
-/** Statements in order, on one connection after the other. */
+/** Executes statements in order on a dedicated connection, and reconnects after a failure. */
 class OrderedConnection implements OrderedQueries {
   readonly #connect: Connect;
   #connection: Promise<Connection> | undefined;
@@ -148,7 +158,7 @@ class OrderedConnection implements OrderedQueries {
   async query<Row extends object>(statement: Statement, values?: readonly Value[]): Promise<readonly Row[]> {
     if (this.#closed) throw new DatabaseError('UNAVAILABLE', 'The connection was closed.');
     this.#connection ??= this.#open();
-    // Each waits on the same promise, also when it is fulfilled already, so that none gets ahead.
+    // Every call awaits the same promise, even if it is already resolved, so that no call overtakes another.
     const connection = await this.#connection;
     return connection.query<Row>(statement, values);
   }

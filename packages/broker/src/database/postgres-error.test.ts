@@ -7,20 +7,20 @@ const withCode = (code: string): Error => Object.assign(new Error('no'), { code 
 
 it('what a statement came to follows from the code of its error', () => {
   const expected: Record<string, DatabaseErrorCode> = {
-    ECONNRESET: 'UNKNOWN', // no answer at all
+    ECONNRESET: 'UNKNOWN', // no response
     EPIPE: 'UNKNOWN',
     '08006': 'UNKNOWN', // connection failure
-    '57P01': 'UNKNOWN', // the server is stopped
+    '57P01': 'UNKNOWN', // server shutdown
     '40003': 'UNKNOWN', // completion unknown
     '40001': 'CONFLICT', // serialization
     '40P01': 'CONFLICT', // deadlock
-    '55P03': 'CONFLICT', // no lock in time
+    '55P03': 'CONFLICT', // lock timeout
     '53100': 'UNAVAILABLE', // disk full
-    '57014': 'UNAVAILABLE', // time was up
-    '25006': 'UNAVAILABLE', // a standby
-    '23505': 'REFUSED', // not unique
+    '57014': 'UNAVAILABLE', // statement timeout
+    '25006': 'UNAVAILABLE', // read-only standby
+    '23505': 'REFUSED', // unique violation
     '42P01': 'REFUSED', // no such table
-    XX000: 'REFUSED', // a defect of the server
+    XX000: 'REFUSED', // internal error
   };
   for (const [code, meaning] of Object.entries(expected)) {
     assert.equal(statementError('db', 's', withCode(code)).code, meaning, code);

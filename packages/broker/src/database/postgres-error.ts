@@ -1,18 +1,17 @@
-// What an error of PostgreSQL, or of the connection to it, means for whoever asked. By the five characters that the server sends (SQLSTATE), never by
-// its words, which are translated.
+// Classifies PostgreSQL and connection errors by SQLSTATE. Message texts are localized and never inspected.
 import { DatabaseError, type DatabaseErrorCode } from './database.ts';
 
-/** Whole classes, then single states that are unlike their class. The longest that fits counts; what is not here was refused for good. */
+/** SQLSTATE prefixes. The longest match wins. Unlisted states are `REFUSED`. */
 const MEANINGS: Readonly<Record<string, DatabaseErrorCode>> = {
-  // The connection or the server ended while it was at it. It says so before or after it has committed.
+  // The connection or server failed during the statement, possibly after the commit.
   '08': 'UNKNOWN',
   '57P': 'UNKNOWN',
   '40003': 'UNKNOWN',
-  // Rolled back because of others: serialization, deadlock, a lock that was not had in time, a statement that has to be prepared again.
+  // Serialization failure, deadlock, lock timeout, or a statement that must be prepared again.
   '40': 'CONFLICT',
   '55P03': 'CONFLICT',
   '26000': 'CONFLICT',
-  // Out of memory, disk or connections; I/O errors; time was up; it has become a standby.
+  // Out of memory, disk or connections; I/O error; timeout; or the server has become a standby.
   '53': 'UNAVAILABLE',
   '58': 'UNAVAILABLE',
   '57014': 'UNAVAILABLE',
@@ -20,17 +19,17 @@ const MEANINGS: Readonly<Record<string, DatabaseErrorCode>> = {
   '25P03': 'UNAVAILABLE',
 };
 
-/** Answers to a connection attempt that stay the same until somebody changes something: credentials, access rules, the database's name. */
+/** Connection errors that need an operator: wrong credentials, missing permission or an unknown database. */
 const REFUSED_CONNECTIONS = /^(28|3D|42501)/;
 
-/** The server's answer, if the error is one. */
+/** Returns the SQLSTATE if the error came from the server. */
 export function sqlStateOf(error: unknown): string | undefined {
   const code = (error as { code?: unknown } | null)?.code;
-  // Node's own codes (EPIPE) have letters only.
+  // Node's own codes, such as EPIPE, contain no digits.
   return typeof code === 'string' && /^(?=.*\d)[0-9A-Z]{5}$/.test(code) ? code : undefined;
 }
 
-/** Why a statement failed that had been sent. */
+/** Classifies the error of a statement that was sent. */
 export function statementError(database: string, statement: string, error: unknown): DatabaseError {
   if (error instanceof DatabaseError) return error;
   const sqlState = sqlStateOf(error);
@@ -43,7 +42,7 @@ export function statementError(database: string, statement: string, error: unkno
   });
 }
 
-/** Why there is no connection. */
+/** Classifies the error of a connection attempt. */
 export function connectionError(database: string, error: unknown): DatabaseError {
   if (error instanceof DatabaseError) return error;
   const sqlState = sqlStateOf(error);
@@ -59,7 +58,7 @@ function meaningOf(sqlState: string): DatabaseErrorCode {
   return MEANINGS[sqlState] ?? MEANINGS[sqlState.slice(0, 3)] ?? MEANINGS[sqlState.slice(0, 2)] ?? 'REFUSED';
 }
 
-/** Several addresses of one name that all fail come as an AggregateError without a message. */
+/** If all addresses of a host name fail, Node throws an AggregateError with an empty message. */
 function textOf(error: unknown): string {
   if (error instanceof AggregateError && error.message === '') return error.errors.map(textOf).join('; ');
   return error instanceof Error ? error.message : String(error);

@@ -1,33 +1,35 @@
-// The tables of the cluster engine, as a list of steps from one version to the next.
+// The schema of the cluster engine, as a list of migrations.
 //
-//   metadata, changes ...           what the cluster consists of, change by change    metadata/postgres
-//   sessions, broker_ids            processes, their leases, and who is who           metadata/postgres
-//   partitions                      the fence of each partition                       written by metadata/postgres (epoch, existence) and log/cluster (offsets)
-//   batches, objects ...                                                              log/cluster
-//   writers, journal                commits of many partitions: journal-schema.ts     log/cluster
+//   metadata, changes ...    the metadata log and its snapshot
+//   sessions, broker_ids     broker processes, their leases and their IDs
+//   partitions               each partition's leader epoch (set by the metadata) and offsets (set by the log)
+//   batches, objects ...     the records
+//   writers, journal         fencing tokens and unmaterialized commits
 //
-// While a cluster is upgraded, programs of an older and of a newer version work on the same tables. The first newer one makes the steps that are missing,
-// with the older ones at work; an older one that starts then finds steps that it does not know. So each step says what it `needs`: the version that
-// a program must know at least to work on what it leaves.
+// During a rolling upgrade, old and new versions share the schema. The first upgraded process applies the
+// missing migrations while older ones are running. Each migration therefore declares `needs`, the minimum
+// schema version that a process must support afterwards.
 //
-//   it adds a table, an index, a column that is null or has a default   needs: that of the step before. Anybody may go on
-//   it takes away or changes what programs up to version N use          needs: more than N. It is made when no process is left that knows no more than N,
-//                                                                       and later none of those can start
+// - Adding a table, an index, or a nullable or defaulted column keeps the previous `needs`.
+// - Removing or changing something that version N uses raises `needs` above N. The migration runs only when
+//   no such process is left, and none can start afterwards.
 //
-// To change what is there, a release therefore adds the new form beside the old one and writes both, and a later release, whose upgrade begins with
-// processes that know of the new form, takes the old one away.
+// A breaking change thus takes two releases. The first adds the new form and writes both. A later one removes
+// the old form.
 //
-// Must stay true: a step that was released is never changed, and statements name their columns, since a newer program may have added some.
+// Invariants:
+// - A released migration is never changed.
+// - Statements list their columns, because a newer version may have added some.
 import { JOURNAL_SCHEMA } from './journal-schema.ts';
 import { OWNERSHIP_SCHEMA } from './ownership-schema.ts';
 
 export interface Migration {
-  /** Counts from 1 without a gap. */
+  /** Contiguous, starting at 1. */
   readonly version: number;
   readonly name: string;
-  /** Never less than that of the step before. */
+  /** The minimum schema version that a process must support after this migration. Never decreases. */
   readonly needs: number;
-  /** One or more statements, all of them in one transaction. */
+  /** One or more statements, run in one transaction. */
   readonly sql: string;
 }
 
@@ -198,7 +200,7 @@ export const MIGRATIONS: readonly Migration[] = [
   {
     version: 6,
     name: 'a journal: one row for a commit of many partitions',
-    // Older programs would take a partition over without what is in the journal.
+    // Older versions would ignore the journal when they take over a partition.
     needs: 6,
     sql: JOURNAL_SCHEMA,
   },
@@ -223,7 +225,7 @@ export const MIGRATIONS: readonly Migration[] = [
   {
     version: HEALTH_VERSION,
     name: 'health requests, and checksums that are bound to their object',
-    // Raised to this version before the first bound checksum is written (`lockOutOlder` in migrate.ts).
+    // `lockOutOlder` raises this to HEALTH_VERSION before the first bound checksum is written.
     needs: 6,
     sql: `
       alter table sessions

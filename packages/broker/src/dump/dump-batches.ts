@@ -1,4 +1,4 @@
-// Prints record batches: of a segment, of a snapshot of the controllers' log, of a frame of the write-ahead log.
+// Dumps record batches from a segment, a KRaft snapshot or a WAL frame.
 import { DecodeError, Reader } from '@moldau/protocol';
 import { CompressionError, codecName } from '@moldau/protocol/compression/codec.ts';
 import { kRaftVersionRecord } from '@moldau/protocol/generated/records/kraft-version-record.ts';
@@ -29,12 +29,12 @@ import type { DumpRow, DumpSink, DumpValue } from './dump-row.ts';
 import { decodeRecord, type RecordDecoder } from './record-decoders.ts';
 
 export interface BatchDumpOptions {
-  /** Print the records too. */
+  /** Also print the records. */
   readonly records: boolean;
   readonly decoder: RecordDecoder;
 }
 
-/** Prints a batch that has passed `checkBatch`. Returns what is wrong with its records, if anything is. */
+/** Prints a batch that has passed `checkBatch`. Returns an error message if its records are unreadable. */
 export async function dumpBatch(
   bytes: Uint8Array,
   at: number,
@@ -105,7 +105,7 @@ const CONTROL_TYPES: readonly string[] = [
   'voters',
 ];
 
-/** Messages of the controllers' log by control type; those without a version in front read the first. */
+/** The codecs of KRaft control records, by control type. */
 const CONTROL_MESSAGES = {
   'leader-change': leaderChangeMessage,
   'snapshot-header': snapshotHeaderRecord,
@@ -128,7 +128,7 @@ function controlRow({ offset, timestamp, key, value }: RecordView): DumpRow {
     }
     const codec = CONTROL_MESSAGES[type as keyof typeof CONTROL_MESSAGES];
     if (codec === undefined) return { ...row, type, value };
-    // The first field of each is its version.
+    // The first field of each message is its version.
     const version = new Reader(value).int16('version');
     const message = codec.decode(new Reader(value), Math.min(version, codec.highestVersion));
     return { ...row, type, value: JSON.parse(JSON.stringify(message, hexOfBytes)) as DumpValue };

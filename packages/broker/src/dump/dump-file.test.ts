@@ -1,4 +1,3 @@
-// Every kind of file is printed; damage is told where it is, and any bytes at all end in rows.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
@@ -44,7 +43,7 @@ interface Dumped {
 async function dump(disk: SimulatedDisk, path: string, records = true): Promise<Dumped> {
   const rows: DumpRow[] = [];
   const sink = (row: DumpRow): void => {
-    // Both forms must be able to print it, on one line.
+    // Both output formats must render the row on one line.
     assert.doesNotMatch(rowAsText(row), /\n/);
     JSON.parse(rowAsJson(row));
     rows.push(row);

@@ -1,13 +1,15 @@
-// Prints one file of a log, Kafka's or ours; the name says what it is.
+// `moldau dump-log`: prints one file of a Kafka or Moldau log. The file name determines the format.
 //
-//   <offset>.log, <offset>-<epoch>.checkpoint     batches             <n>.wal             our write-ahead log
-//   <offset>.index, .timeindex, .txnindex         indexes             <n>.metadata        our metadata log
-//   <offset>.snapshot                             producers           checkpoint          our log's checkpoint
+//   <offset>.log, <offset>-<epoch>.checkpoint     batches          <n>.wal        Moldau's WAL
+//   <offset>.index, .timeindex, .txnindex         indexes          <n>.metadata   Moldau's metadata log
+//   <offset>.snapshot                             producer state   checkpoint     Moldau's log checkpoint
 //   leader-epoch-checkpoint, *-offset-checkpoint, partition.metadata
 //
-// `.deleted`, `.cleaned` and `.swap` behind a name change nothing about what is in the file.
+// The suffixes `.deleted`, `.cleaned` and `.swap` are ignored.
 //
-// Must stay true: total over any bytes, and memory is bounded by one batch, one frame's header or one small file.
+// Invariants:
+// - Any file content is handled without throwing.
+// - Memory use is limited to one batch, one frame header or one small file.
 import type { Disk } from '@moldau/runtime';
 import { dumpIndex } from './dump-indexes.ts';
 import { dumpMetadata } from './dump-metadata.ts';
@@ -25,14 +27,18 @@ import { decoderOfTopic, type RecordDecoder } from './record-decoders.ts';
 
 export interface DumpOptions {
   readonly disk: Disk;
-  /** Print the records of batches too. */
+  /** Also print the records of each batch. */
   readonly records: boolean;
-  /** How to read records; undefined: by the topic that the file's folder names. */
+  /** How to decode records. By default, this is chosen by the topic in the directory name. */
   readonly decoder: RecordDecoder | undefined;
   readonly sink: DumpSink;
 }
 
-/** Returns how many damages were found, each told in a row; undefined when the name says nothing. @throws DiskError */
+/**
+ * Returns the number of corruptions found, each reported as a row. Returns undefined if the file name is not
+ * recognized.
+ * @throws DiskError
+ */
 export async function dumpFile(path: string, options: DumpOptions): Promise<number | undefined> {
   const { disk, sink, records } = options;
   const slash = path.lastIndexOf('/');

@@ -1,10 +1,6 @@
-// Prints the indexes beside a segment, entry by entry, in Kafka's formats:
+// Dumps a segment's offset, time and transaction indexes.
 //
-//   .index       int32 relative offset, int32 position                           both grow
-//   .timeindex   int64 timestamp, int32 relative offset                          both grow
-//   .txnindex    version, producer id, first, last, last stable offset           last offsets grow
-//
-// Zeros behind the last entry are room that a broker allocated and had not used when it died; they end the file.
+// Zeros after the last entry are preallocated space that a crashed broker had not used. They end the dump.
 import type { Disk, DiskFile } from '@moldau/runtime';
 import { OFFSET_INDEX_ENTRY_BYTES } from '../log/local/segment/offset-index.ts';
 import { TIME_INDEX_ENTRY_BYTES } from '../log/local/segment/time-index.ts';
@@ -22,7 +18,10 @@ const BLOCK_ENTRIES = 4096;
 const ADVICE =
   'An index is made again from the .log file when it is missing: with the broker stopped, move this file away and start it.';
 
-/** Returns how many damages were found (0 or 1: it ends at the first). @throws DiskError */
+/**
+ * Returns 1 if the file is corrupt and 0 otherwise. Stops at the first corruption.
+ * @throws DiskError
+ */
 export async function dumpIndex(
   disk: Disk,
   path: string,
@@ -74,7 +73,7 @@ class EntryOrder {
   readonly #kind: IndexKind;
   readonly #baseOffset: number;
   #first = true;
-  /** Of the entry before; what both columns must grow beyond. */
+  /** The columns of the previous entry, which the next entry must exceed. */
   #offset = -1;
   #other = -1;
 
@@ -83,7 +82,7 @@ class EntryOrder {
     this.#baseOffset = baseOffset;
   }
 
-  /** The row of the entry; undefined when it is none, or out of order. */
+  /** Returns the row for the entry, or undefined if it is invalid or out of order. */
   next(block: Buffer, at: number): DumpRow | undefined {
     const first = this.#first;
     this.#first = false;
@@ -97,7 +96,8 @@ class EntryOrder {
       this.#kind === 'index'
         ? [block.readUInt32BE(at), block.readUInt32BE(at + 4)]
         : [block.readUInt32BE(at + 8), Number(block.readBigInt64BE(at))];
-    // Kafka repeats the last entry of a time index when a segment ends with it, and may begin it with offset 0 at any time.
+    // Kafka may repeat the last entry of a time index when it closes a segment, and may start one at offset
+    // 0.
     const grows =
       this.#kind === 'index'
         ? offset > this.#offset && other > this.#other

@@ -1,4 +1,5 @@
-// Prints a file of our metadata log: its snapshot, then each frame of changes (metadata-frame.ts). The file is read whole, as a start does.
+// Dumps a file of Moldau's metadata log: its snapshot, then each frame of changes. The whole file is read
+// into memory, as at startup.
 import type { Disk } from '@moldau/runtime';
 import { readWhole } from '@moldau/runtime/small-files.ts';
 import {
@@ -12,7 +13,10 @@ import type { DumpSink, DumpValue } from './dump-row.ts';
 const ADVICE =
   'Start the broker: it cuts off a write that never ended, and stops with the details if what had been durable is damaged; then restore the file from a copy.';
 
-/** Returns how many damages were found. @throws DiskError */
+/**
+ * Returns the number of corruptions found.
+ * @throws DiskError
+ */
 export async function dumpMetadata(disk: Disk, path: string, sink: DumpSink): Promise<number> {
   const content = (await readWhole(disk, path)) ?? new Uint8Array(0);
   const bytes = Buffer.from(content.buffer, content.byteOffset, content.byteLength);

@@ -1,9 +1,9 @@
-// What a dump says, row by row, and the two forms in which it is printed: a line of text, or a JSON object on a line.
+// The rows of a dump and their two output formats.
 //
 //   text   record offset=5 timestamp=1700000000000 key="k1" value=0x00ff
 //   JSON   {"row":"record","offset":5,"timestamp":1700000000000,"key":"k1","value":{"hex":"00ff"}}
 //
-// Must stay true: one row, one line, whatever bytes are in it.
+// Invariants: every row is printed on exactly one line.
 
 export type DumpValue =
   | string
@@ -15,15 +15,15 @@ export type DumpValue =
   | { readonly [name: string]: DumpValue | undefined };
 
 export interface DumpRow {
-  /** `file`, `batch`, `record`, `damage`, ... */
+  /** The kind of row, such as `file`, `batch`, `record` or `corruption`. */
   readonly row: string;
   readonly [name: string]: DumpValue | undefined;
 }
 
-/** Takes rows one after the other; the next waits until it resolves. */
+/** Receives the rows in order. A returned promise is awaited before the next row. */
 export type DumpSink = (row: DumpRow) => Promise<void> | void;
 
-/** More bytes than this are cut in text: a line is for people. */
+/** The text format truncates longer byte values. */
 const LONGEST_TEXT_BYTES = 1000;
 
 export function rowAsText({ row, ...fields }: DumpRow): string {
@@ -57,11 +57,11 @@ function plain(value: DumpValue | undefined): unknown {
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** The bytes as text, where they are UTF-8 without control characters. */
+/** Decodes the bytes if they are UTF-8 without control characters. */
 function textOf(bytes: Uint8Array): string | undefined {
   try {
     const text = decoder.decode(bytes);
-    // eslint-disable-next-line no-control-regex -- that is what is looked for
+    // eslint-disable-next-line no-control-regex -- the pattern detects control characters
     return /[\u0000-\u0008\u000b\u000c\u000e-\u001f\u007f]/.test(text) ? undefined : text;
   } catch {
     return undefined;

@@ -1,7 +1,4 @@
-// Prints a .log file, or a snapshot of the controllers' log: batch by batch, and after damage on from the next batch that is whole.
-//
-//   [batch][batch] ...damage... [batch]
-//                  ^ said here: where, why, how much until the next
+// Dumps a `.log` file or a KRaft snapshot. After a corrupt region, it continues with the next valid batch.
 import type { Disk } from '@moldau/runtime';
 import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
 import { failureText, scanBatches } from '../log/batch-scan.ts';
@@ -9,7 +6,10 @@ import { findBatch } from '../log/find-batch.ts';
 import { dumpBatch, type BatchDumpOptions } from './dump-batches.ts';
 import type { DumpSink } from './dump-row.ts';
 
-/** Returns how many damages were found. @throws DiskError */
+/**
+ * Returns the number of corruptions found.
+ * @throws DiskError
+ */
 export async function dumpSegment(
   disk: Disk,
   path: string,

@@ -1,4 +1,5 @@
-// Prints the small files: producers' state, epochs, offsets, ids, and the checkpoint of our log.
+// Dumps producer snapshots, leader epoch and offset checkpoints, `partition.metadata` and Moldau's log
+// checkpoint.
 import type { Disk } from '@moldau/runtime';
 import { readWhole } from '@moldau/runtime/small-files.ts';
 import { parseEpochsFile, parseOffsetsFile } from '../adopt/kafka-text-files.ts';
@@ -8,7 +9,7 @@ import { LogError } from '../log/partition-log.ts';
 import { decodeProducerSnapshot } from '../partition/producer-snapshot.ts';
 import type { DumpSink, DumpValue } from './dump-row.ts';
 
-/** Prints one kind of file. Returns how many damages were found. */
+/** Dumps one kind of file and returns the number of corruptions found. */
 export type SmallFileDump = (disk: Disk, path: string, sink: DumpSink) => Promise<number>;
 
 async function damage(sink: DumpSink, problem: string, advice: string): Promise<number> {
@@ -16,7 +17,6 @@ async function damage(sink: DumpSink, problem: string, advice: string): Promise<
   return 1;
 }
 
-/** `.snapshot` */
 export const dumpSnapshot: SmallFileDump = async (disk, path, sink) => {
   const producers = decodeProducerSnapshot((await readWhole(disk, path)) ?? new Uint8Array(0));
   if (producers === undefined) {
@@ -40,7 +40,6 @@ export const dumpSnapshot: SmallFileDump = async (disk, path, sink) => {
   return 0;
 };
 
-/** `leader-epoch-checkpoint` */
 export const dumpEpochs: SmallFileDump = async (disk, path, sink) => {
   const epochs = parseEpochsFile((await readWhole(disk, path)) ?? new Uint8Array(0));
   if (epochs === undefined)
@@ -53,10 +52,10 @@ export const dumpEpochs: SmallFileDump = async (disk, path, sink) => {
   return 0;
 };
 
-/** `log-start-offset-checkpoint` and its like */
+/** Dumps `log-start-offset-checkpoint` and similar files. */
 export const dumpOffsets: SmallFileDump = async (disk, path, sink) => {
   const content = (await readWhole(disk, path)) ?? new Uint8Array(0);
-  // Kafka makes the file empty and writes it when there is something to say.
+  // Kafka creates the file empty and fills it later.
   if (content.length === 0) return 0;
   const offsets = parseOffsetsFile(content);
   if (offsets === undefined)
@@ -69,7 +68,6 @@ export const dumpOffsets: SmallFileDump = async (disk, path, sink) => {
   return 0;
 };
 
-/** `partition.metadata` */
 export const dumpPartitionMetadata: SmallFileDump = async (disk, path, sink) => {
   const topicId = decodePartitionMetadata((await readWhole(disk, path)) ?? new Uint8Array(0));
   if (topicId === undefined)
@@ -82,7 +80,6 @@ export const dumpPartitionMetadata: SmallFileDump = async (disk, path, sink) => 
   return 0;
 };
 
-/** `checkpoint` of our log store */
 export const dumpCheckpoint: SmallFileDump = async (disk, path, sink) => {
   const slash = path.lastIndexOf('/');
   try {

@@ -1,10 +1,8 @@
-// Prints a file of the write-ahead log, frame by frame (wal-frame.ts), and what each says of which partition.
+// Dumps a WAL file frame by frame. WAL files are reused, so the dump ends at the first frame of another
+// epoch.
 //
-//   [frame of epoch 7][frame of epoch 7][what the file held before: epoch 5 ...]
-//                                       ^ the end: a file is used again and again
-//
-// One file cannot tell whether a frame that is not whole had been acknowledged: a start, which reads all of them, can. So what follows says it: a valid
-// frame of the same epoch behind it means damage, nothing means a write that never ended.
+// One file alone cannot prove whether an invalid frame was acknowledged. The dump reports corruption if a
+// valid frame of the same epoch follows, and a torn write otherwise.
 import type { Disk, DiskFile } from '@moldau/runtime';
 import { batchComputedCrc } from '@moldau/protocol/records/batch-header.ts';
 import { checkBatchHeader } from '@moldau/protocol/records/check-batch.ts';
@@ -26,7 +24,10 @@ import { decoderOfTopic } from './record-decoders.ts';
 const ADVICE =
   'Start the broker: it reads all files of the write-ahead log, cuts off what was never acknowledged, and stops with the details if acknowledged records are damaged.';
 
-/** Returns how many damages were found. @throws DiskError */
+/**
+ * Returns the number of corruptions found.
+ * @throws DiskError
+ */
 export async function dumpWal(
   disk: Disk,
   path: string,
@@ -71,7 +72,7 @@ class WalDump {
     return this.#damages;
   }
 
-  /** The header at `position`, if it is one that belongs to the file as it is now. */
+  /** Returns the header at `position` if it is valid and belongs to the file's current epoch. */
   async #header(position: number): Promise<FrameHeader | undefined> {
     const fixed = new Uint8Array(FRAME_FIXED_BYTES);
     if ((await this.#file.read(fixed, position)) < fixed.length) return undefined;
@@ -88,7 +89,7 @@ class WalDump {
     return old ? undefined : header;
   }
 
-  /** No frame is at `position`: tells why, and returns where to go on. */
+  /** Reports the invalid frame at `position`. Returns the position of the next valid frame, if any. */
   async #afterBreak(position: number): Promise<number | undefined> {
     for (let at = position + WAL_ALIGNMENT; at < this.#size; at += WAL_ALIGNMENT) {
       if ((await this.#header(at)) === undefined) continue;
@@ -120,7 +121,7 @@ class WalDump {
     for (const section of header.sections) at = await this.#section(section, at);
   }
 
-  /** Returns where the bytes of the next section begin. */
+  /** Returns the position of the next section's bytes. */
   async #section(section: FrameSection, at: number): Promise<number> {
     const id = this.#partitions.get(section.number);
     const partition = id === undefined ? `number ${section.number}` : `${id.topic}-${id.partition}`;

@@ -1,3 +1,4 @@
-// The names that `dump-file.ts` knows, for help and messages: apart, so that help loads nothing else.
+// The supported file names, for help and error messages. A separate module, so that printing help does not
+// load the dump code.
 export const DUMPED_NAMES =
   '.log, .index, .timeindex, .txnindex, .snapshot, .checkpoint, .wal and .metadata files, leader-epoch-checkpoint, *-offset-checkpoint, partition.metadata, checkpoint';

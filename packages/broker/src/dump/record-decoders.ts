@@ -1,11 +1,11 @@
-// Reads the records of the broker's own topics, and of the controllers' log, as what they mean.
+// Decodes the records of the internal topics and of the KRaft metadata log.
 //
-//   key     int16 kind, then the key's fields        offsets, groups, transactions, share groups
+//   key     int16 type, then the key's fields
 //   value   int16 version, then the value's fields
 //
-// The controllers' log has no keys; its values are framed (metadata-record.ts).
+// KRaft metadata records have no key, and their values have their own framing.
 //
-// Must stay true: a record that cannot be read is still printed, with the reason.
+// Invariants: an undecodable record is still printed, with the reason.
 import { DecodeError, isZeroUuid, Reader, UUID_LENGTH, uuidToString, type Codec } from '@moldau/protocol';
 import {
   consumerGroupCurrentMemberAssignmentKey,
@@ -99,10 +99,9 @@ import { readMetadataRecord } from '@moldau/protocol/records/metadata-record.ts'
 import { RecordError } from '@moldau/protocol/records/record-error.ts';
 import type { DumpValue } from './dump-row.ts';
 
-/** Whose records a file holds. `none`: an application's. */
+/** Which records a file holds. 'none' means application records, which are not decoded. */
 export type RecordDecoder = 'none' | 'offsets' | 'transactions' | 'share-state' | 'metadata';
 
-/** The decoder of a topic's records. */
 export function decoderOfTopic(topic: string): RecordDecoder {
   return TOPICS[topic] ?? 'none';
 }
@@ -152,14 +151,14 @@ const SHARE_STATE: Kinds = new Map<number, readonly [AnyCodec, AnyCodec]>([
 ]);
 
 export interface DecodedRecord {
-  /** Kafka's name of the record, e.g. `OffsetCommit`. */
+  /** Kafka's name for the record type, such as `OffsetCommit`. */
   readonly type: string;
   readonly key: DumpValue;
-  /** Null: a tombstone. */
+  /** Null for a tombstone. */
   readonly value: DumpValue;
 }
 
-/** What the record says, or why that cannot be told. */
+/** Returns the decoded record, or the reason that it cannot be decoded. */
 export function decodeRecord(
   decoder: Exclude<RecordDecoder, 'none'>,
   key: Uint8Array | null,
@@ -193,7 +192,7 @@ function keyed(
   if (codecs === undefined) return { problem: `its kind ${kind} is not known` };
   const [keyCodec, valueCodec] = codecs;
   const type = keyCodec.name.replace(/Key$/, '');
-  // The kind stands where a version would: a key has one version.
+  // Keys have a type in place of a version, so each key has a single version.
   const decodedKey = fieldsOf(keyCodec.decode(keyReader, 0) as object);
   if (value === null) return { type, key: decodedKey, value: null };
   const valueReader = new Reader(value);
@@ -205,7 +204,7 @@ function keyed(
   };
 }
 
-/** The fields of a message as values to print. */
+/** Converts a message's fields to printable values. */
 function fieldsOf(message: object): Record<string, DumpValue> {
   const fields: Record<string, DumpValue> = {};
   for (const [name, field] of Object.entries(message) as [string, unknown][]) {

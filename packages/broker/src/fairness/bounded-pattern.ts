@@ -1,24 +1,29 @@
-// Regular expressions that clients send. RE2's take time in proportion to the text, but also to their own size, and a few characters can ask for a large
-// one: `(a?){1000}` takes 150 ms for a name of 240 letters, and there may be a million names. So both have an end.
+// Compiles regular expressions from clients, with limits on their cost.
+//
+// RE2's matching time is proportional to both the input length and the compiled program size. A short
+// expression can compile to a large program: `(a?){1000}` takes 150 ms on a 240-character name, and there may
+// be a million names. Both sizes are therefore limited.
 import { RE2JS } from 're2js';
 
 export interface BoundedPattern {
   matches(text: string): boolean;
 }
 
-/** Characters: compiling takes up to a tenth of a millisecond for each. Names have 249 at most. */
+/** Maximum expression length. Compiling takes up to 0.1 ms per character. Topic names have at most 249. */
 const MAX_LENGTH = 1000;
-/** Steps of the compiled expression: `[0-9a-f]{8}-service-(a|b)-.*` has 30. */
+/** Maximum number of instructions in the compiled program. `[0-9a-f]{8}-service-(a|b)-.*` has 30. */
 const MAX_SIZE = 250;
-/** Characters, each times as often as it may be repeated: what compiling it costs. */
+/** Maximum expression length after expanding repetitions. This bounds the compilation cost. */
 const MAX_EXPANDED = 200_000;
-/** Size times length of a text, about 30 ms. A longer text does not match. */
+/** Maximum program size times input length (about 30 ms). Longer inputs are treated as not matching. */
 const MAX_WORK = 100_000;
 
 /**
- * Undefined: it is none, or too large.
- * @param flags of RE2JS
- * @param isKept for longer than a request: it then does without the automaton that makes it quick, which grows with what it sees, to 8 MB
+ * Returns undefined if the expression is invalid or too large.
+ *
+ * @param flags RE2JS flags
+ * @param isLongLived true if the pattern outlives the request. It then matches without the DFA cache, which
+ *   is faster but grows to 8 MB.
  */
 export function boundedPattern(
   expression: string,
@@ -28,7 +33,7 @@ export function boundedPattern(
   if (expression.length > MAX_LENGTH) return undefined;
   let repeats = 1;
   for (const [, least, most] of expression.matchAll(/\{(\d+),?(\d*)\}/g)) repeats += Number(most || least);
-  // Repetitions may lie within each other.
+  // Squared because repetitions can be nested.
   if (expression.length * repeats * repeats > MAX_EXPANDED) return undefined;
   try {
     const compiled = RE2JS.compile(expression, flags);

@@ -1,9 +1,13 @@
-// Decompressing what clients have sent, for as long as it is looked at. A few bytes can ask for a hundred megabytes, so it is done by size:
+// Decompresses client data for inspection. A few bytes can expand to 100 MB, so the size decides where it
+// runs:
 //
-//   small, before and after    at once: handing it to a thread and back takes longer
-//   others                     in Node's thread pool, in one of a few places: storage needs its threads as well, and each holds memory
+// - Small input and output: inline, because a round trip to a thread would take longer.
+// - Anything else: on the libuv thread pool, limited by a semaphore. Disk I/O also needs those threads, and
+//   each job holds memory.
 //
-// Must stay true: the event loop never decompresses more than a small piece in one go; at most as many large ones are in memory as there are places.
+// Invariants:
+// - The event loop only decompresses small inputs.
+// - The number of large outputs in memory never exceeds the semaphore's permits.
 import { CompressionError } from '@moldau/protocol/compression/codec.ts';
 import {
   decompress,
@@ -12,12 +16,16 @@ import {
 } from '@moldau/protocol/compression/compression.ts';
 import { Places } from './places.ts';
 
-/** Of the thread pool's four threads. */
+/** Half of the thread pool's four threads. */
 export const MAX_BATCHES_IN_THREADS = 2;
-/** Up to this size, compressed and decompressed, it is done at once. */
+/** Data is decompressed inline if both its compressed and decompressed sizes are within this limit. */
 export const DECOMPRESSED_AT_ONCE_BYTES = 64 * 1024;
 
-/** Undefined: it has more than `atMostBytes`, compressed or decompressed. @throws CompressionError */
+/**
+ * Returns undefined if the compressed or decompressed size exceeds `maxBytes`.
+ *
+ * @throws CompressionError if the data is invalid
+ */
 export function decompressSmall(
   codec: number,
   bytes: Uint8Array,
@@ -35,19 +43,21 @@ export function decompressSmall(
 }
 
 export class Decompression {
-  /** For those who decompress by themselves, piece by piece. */
+  /** Exposed for callers that decompress incrementally. */
   readonly places: Places;
   readonly atOnceBytes: number;
 
-  /** @param atOnceBytes Infinity where everything has to be done on the event loop, as in a simulated world */
+  /** @param maxInlineBytes pass Infinity to keep all work on the event loop, as simulations require */
   constructor(atOnceBytes = DECOMPRESSED_AT_ONCE_BYTES, places = new Places(MAX_BATCHES_IN_THREADS)) {
     this.atOnceBytes = atOnceBytes;
     this.places = places;
   }
 
   /**
-   * What `look` makes of the decompressed bytes, which it must not keep. Rejects with CompressionError.
-   * @param owner for whom it is done: owners take turns
+   * Decompresses the data and returns the result of `inspect`, which must not retain the bytes.
+   *
+   * @param owner waiting jobs are served round-robin by owner
+   * @throws CompressionError if the data is invalid or too large
    */
   async lookInto<T>(
     compressed: { readonly codec: number; readonly bytes: Uint8Array; readonly maxSize?: number },

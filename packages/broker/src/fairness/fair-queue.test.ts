@@ -10,7 +10,7 @@ test('owners take turns, each in its own order', () => {
   queue.add(c, 'c1');
   assert.equal(queue.size, 7);
   const taken = Array.from({ length: 4 }, () => queue.next());
-  // Who comes back goes behind those who are there.
+  // A returning owner joins at the back.
   queue.add(c, 'c2');
   while (queue.size > 0) taken.push(queue.next());
   assert.deepEqual(taken, ['a1', 'b1', 'c1', 'a2', 'b2', 'a3', 'c2', 'a4']);

@@ -1,4 +1,5 @@
-// What waits, by whom it is for: the owners take turns, and each gets its own in the order in which it came. Who has put in a hundred waits for itself.
+// A queue that serves owners round-robin, and each owner's items in FIFO order. An owner with many items
+// delays only itself.
 //
 //   A: 1 2 3 4       next: A1, B1, C1, A2, B2, A3, A4
 //   B: 1 2
@@ -6,12 +7,12 @@
 
 interface Lane<Item> {
   readonly items: Item[];
-  /** Those before it are gone: taking the first out of a long array moves all others. */
+  /** Index of the first queued item. Avoids shift(), which is O(n) on long arrays. */
   first: number;
 }
 
 export class FairQueue<Item> {
-  /** The first owner is next. */
+  /** In round-robin order: the first owner is served next. */
   readonly #lanes = new Map<object | string, Lane<Item>>();
   #size = 0;
 
@@ -19,7 +20,7 @@ export class FairQueue<Item> {
     return this.#size;
   }
 
-  /** How many the owner has in it. */
+  /** Returns the number of items that the owner has queued. */
   of(owner: object | string): number {
     const lane = this.#lanes.get(owner);
     return lane === undefined ? 0 : lane.items.length - lane.first;
@@ -32,7 +33,7 @@ export class FairQueue<Item> {
     this.#size += 1;
   }
 
-  /** Takes the item out whose turn it is; its owner goes behind all others. */
+  /** Removes and returns the next item, and moves its owner to the back. */
   next(): Item | undefined {
     for (const [owner, lane] of this.#lanes) {
       const item = lane.items[lane.first] as Item;

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
 import { MemoryAccount, STALLED_MS, type Hold } from './memory-account.ts';
 
-/** A client of an account of 1,000 bytes; who is sent away gives back what he holds. */
+/** A client of a 1,000-byte pool. It releases its memory when evicted. */
 class Client {
   readonly hold: Hold;
   moved: number | undefined = 0;

@@ -1,26 +1,35 @@
-// Who makes the process keep memory of one kind (memory-plan.ts names them), and who goes when there is no more room.
+// Accounts for one category of memory that clients cause the process to hold (memory-plan.ts lists the
+// categories).
 //
-//   used  [######------]   whoever needs memory takes it
-//         [############]   whoever needs more waits, first come first served; meanwhile, four times a second:
-//                          of those whose peers are to send on, or to read, and did not for a second, the one goes that holds most
+// Reservations succeed immediately while the pool has capacity. When it is full, they wait in FIFO order.
+// While any are waiting, a check every 250 ms evicts clients that have not sent or read for a second,
+// starting with the one that has held the most memory for the longest time.
 //
-// Nobody is sent away while others have room, however slow; and never for what the broker itself has still to do.
+// A slow client is never evicted while the pool has capacity, or while it is waiting for the broker.
 //
-// Must stay true: what is taken is given back once; who asks is answered once, unless he is gone; one who asks for more than there is at all gets it when
-// nobody else holds anything.
+// Invariants:
+// - Reserved bytes are released exactly once.
+// - A waiting reservation is granted exactly once, unless it is cancelled.
+// - A reservation larger than the whole pool is granted when the pool is empty.
 import type { Clock, Timer } from '@moldau/runtime';
 
 const LOOK_MS = 250;
-/** A peer that has done nothing for so long gives way to others. */
+/** A client that makes no progress for this long may be evicted. */
 export const STALLED_MS = 1000;
-/** What counts as something: this part of what is held for it, so that drips don't. It would be through in about a minute. */
+/**
+ * The fraction of its reservation that a client must transfer to count as making progress. This defeats
+ * slowloris clients. At this rate the transfer takes about a minute.
+ */
 const LEAST_MOVE = 1 / 64;
 
-/** Whom memory is held for. */
+/** The client on whose behalf memory is reserved. */
 export interface Holder {
-  /** Bytes that its peer has sent or taken, in all; undefined while it is the broker's turn. */
+  /**
+   * Returns the total bytes that the client has sent or read, or undefined while it is waiting for the
+   * broker.
+   */
   moved(): number | undefined;
-  /** It has to give back everything, now. */
+  /** Must release all of the client's memory immediately. */
   expel(): void;
 }
 
@@ -33,7 +42,10 @@ export class MemoryAccount {
   readonly maxBytes: number;
   readonly #clock: Clock;
   #used = 0;
-  /** Those that hold something. No Set: one would be made anew every few requests, as they come and go. */
+  /**
+   * The non-empty reservations. An array, because a Set would be rehashed every few requests as entries come
+   * and go.
+   */
   readonly #holds: Hold[] = [];
   readonly #asking = new Map<Hold, Asking>();
   #timer: Timer | undefined;
@@ -51,12 +63,12 @@ export class MemoryAccount {
     return this.#used >= this.maxBytes;
   }
 
-  /** Nothing is held yet. */
+  /** Creates an empty reservation. */
   open(holder: Holder): Hold {
     return new Hold(this, holder);
   }
 
-  /** Only for Hold. */
+  /** Internal: called by MemoryReservation. */
   change(hold: Hold, bytes: number): void {
     if (bytes === 0) return;
     if (hold.bytes === 0) hold.begin(this.#holds.push(hold) - 1);
@@ -74,7 +86,7 @@ export class MemoryAccount {
     this.#holds[place] = last;
   }
 
-  /** Only for Hold. */
+  /** Internal: called by MemoryReservation. */
   ask(hold: Hold, asking: Asking): boolean {
     if (this.#asking.size === 0 && this.#fits(asking.bytes)) {
       this.change(hold, asking.bytes);
@@ -85,7 +97,7 @@ export class MemoryAccount {
     return false;
   }
 
-  /** Only for Hold. */
+  /** Internal: called by MemoryReservation. */
   forget(hold: Hold): void {
     if (this.#asking.delete(hold)) this.#grant();
   }
@@ -129,13 +141,13 @@ export class MemoryAccount {
   }
 }
 
-/** What is held for one client. */
+/** The memory that one client holds in a pool. */
 export class Hold {
   readonly account: MemoryAccount;
   readonly holder: Holder;
-  /** Changed by the account only. */
+  /** Modified only by the pool. */
   bytes = 0;
-  /** Likewise: where the account has it, while it holds something. */
+  /** Position in the pool's array while the reservation is non-empty. Modified only by the pool. */
   place = 0;
   #moved = -1;
   #movedMs = 0;
@@ -145,13 +157,13 @@ export class Hold {
     this.holder = holder;
   }
 
-  /** Only for the account: from nothing to something. */
+  /** Internal: the pool calls this when the reservation becomes non-empty. */
   begin(place: number): void {
     this.place = place;
     this.#moved = -1;
   }
 
-  /** Takes what is there already, whether there is room or not. */
+  /** Accounts for memory that is already allocated, even if the pool is full. */
   take(bytes: number): void {
     this.account.change(this, bytes);
   }
@@ -160,17 +172,20 @@ export class Hold {
     this.account.change(this, -bytes);
   }
 
-  /** Takes so much more, if there is room. Else `granted` is called when it has been taken. One question at a time. */
+  /**
+   * Reserves more bytes and returns true if the pool has capacity. Otherwise returns false and calls
+   * `onGranted` once they are reserved. Only one call may be pending at a time.
+   */
   ask(bytes: number, granted: () => void): boolean {
     return this.account.ask(this, { bytes, granted });
   }
 
-  /** Asks for nothing any more. */
+  /** Cancels the pending reserve() call, if any. */
   forget(): void {
     this.account.forget(this);
   }
 
-  /** For how long its peer has not done its part, as seen from one look to the next. */
+  /** Returns how long the client has made no progress, measured between stall checks. */
   stalledMs(nowMs: number): number {
     const moved = this.holder.moved();
     if (moved === undefined || this.#moved < 0 || moved - this.#moved >= this.bytes * LEAST_MOVE) {

@@ -1,31 +1,33 @@
-// How much memory clients may take of the process, all together and for what: one number (`moldau.memory.max.bytes`), cut into parts. Each part has
-// someone who keeps it (named here), who lets the greediest wait or go when it is used up, so that one kind never takes the memory of another.
+// Divides the memory that clients may cause the process to hold (`moldau.memory.max.bytes`) into categories.
+// Each category is enforced separately, by delaying or evicting its largest user, so one category cannot
+// starve another.
 //
-//   requests   3/8   frames that come, wait and are worked on             server/request-memory.ts
-//   answers    2/8   answers that clients have not taken                 server/unsent-answers.ts
-//   fetches    1/8   fetch sessions, fetches that wait                   handlers/fetch/
-//   groups     1/8   members and their protocols                         coordinator/group/member-memory.ts
-//   producers  1/16  what partitions remember of idempotent producers     partition/producer-memory.ts
-//   rates      1/32  rates of clients that have quotas                    security/quotas/tracked-clients.ts
-//   metrics    1/32  what clients push of their metrics                   telemetry/client-metrics/
+//   requests   3/8   requests being received, queued or processed   server/request-memory.ts
+//   responses  2/8   responses that clients have not read           server/unsent-answers.ts
+//   fetches    1/8   fetch sessions and delayed fetches             api/fetch/
+//   groups     1/8   members and their protocol metadata            coordinator/group/member-memory.ts
+//   producers  1/16  idempotent producer state                      partition/producer-memory.ts
+//   rates      1/32  quota rates                                    security/quotas/tracked-clients.ts
+//   metrics    1/32  pushed client metrics                          observability/client-metrics/
 //
-// `memorySum` is what docs/operations.md promises for the process as the operating system sees it, and what tests hold the broker to.
+// `maxResidentBytes` is the limit on the resident set size that docs/operations.md documents and that tests
+// verify.
 import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 
 const MB = 1024 * 1024;
 
-/** The program itself, its threads, and a young heap. */
+/** Code, threads and the young generation of the heap. */
 const PROCESS_BYTES = 130 * MB;
-/** What the log takes whatever clients do: newest records, records read from segments, what waits for its segment, memory that is used again. */
+/** Fixed storage overhead: log tails, the read cache, data awaiting a checkpoint, and the buffer pool. */
 const LOG_BYTES = 110 * MB;
-/** What the garbage collector has not given back yet, for each byte that is in use. */
+/** Uncollected garbage per live byte. */
 const GARBAGE = 0.5;
 
 const LEAST_BYTES = 64 * MB;
 const MOST_BYTES = 512 * MB;
 
-/** Bytes for each part. */
+/** The limit for each category, in bytes. */
 export interface MemoryPlan {
   readonly requests: number;
   readonly answers: number;
@@ -36,11 +38,10 @@ export interface MemoryPlan {
   readonly metrics: number;
 }
 
-/** The settings that count here. */
 export interface MemorySettings {
-  /** `moldau.memory.max.bytes`; -1: by the machine. */
+  /** `moldau.memory.max.bytes`. -1 derives the limit from the machine's memory. */
   readonly memoryMaxBytes: number;
-  /** `queued.max.request.bytes`; -1: the part of the plan. */
+  /** `queued.max.request.bytes`. -1 uses the default fraction of the budget. */
   readonly queuedMaxRequestBytes: number;
   readonly socketRequestMaxBytes: number;
 }
@@ -59,7 +60,7 @@ export function memoryPlan(settings: MemorySettings): MemoryPlan {
   };
 }
 
-/** What one of so many brokers may take, where each keeps its own: equal shares. */
+/** Divides a budget equally among the brokers of a process. */
 export function shareOfBroker(plan: MemoryPlan, brokers: number): MemoryPlan {
   const { requests, answers, fetches, groups, producers, rates, metrics } = plan;
   return {
@@ -74,8 +75,8 @@ export function shareOfBroker(plan: MemoryPlan, brokers: number): MemoryPlan {
 }
 
 /**
- * The most that the process takes of the machine's memory, in bytes, whatever clients do: its resident set. One request of the largest size always
- * fits, however small the third of the requests that is for large ones.
+ * Returns an upper bound for the resident set size, in bytes, regardless of client behaviour. It allows for
+ * one request of the maximum size, even if the pool for large requests is smaller.
  */
 export function memorySum(settings: MemorySettings): number {
   const { requests, answers, fetches, groups, producers, rates, metrics } = memoryPlan(settings);
@@ -85,8 +86,9 @@ export function memorySum(settings: MemorySettings): number {
 }
 
 /**
- * What coordinators may keep for good, all brokers and partitions together, by the heap of the process: at the next start all of it is read again.
- * Committed offsets with their groups take an eighth, transactional ids a sixteenth.
+ * Returns the limits on persistent coordinator state, across all brokers and partitions of the process. They
+ * depend on the heap size, because all of that state is loaded at startup. Groups and their committed offsets
+ * get 1/8 of the heap, and transactional IDs 1/16.
  */
 export function storedStateBytes(heapBytes: number = getHeapStatistics().heap_size_limit): {
   readonly offsets: number;
@@ -95,15 +97,18 @@ export function storedStateBytes(heapBytes: number = getHeapStatistics().heap_si
   return { offsets: Math.floor(heapBytes / 8), transactions: Math.floor(heapBytes / 16) };
 }
 
-/** A partition that is open, empty and led here. */
+/** Memory used by an open, empty partition that this process leads. */
 const PARTITION_BYTES = 4096;
 
-/** How many partitions the process has memory for: a quarter of the heap. More, and it ends, now and at every start. */
+/**
+ * Returns how many partitions fit in a quarter of the heap. With more, the process could run out of memory,
+ * and would do so again on every restart.
+ */
 export function affordablePartitions(heapBytes: number = getHeapStatistics().heap_size_limit): number {
   return Math.floor(heapBytes / 4 / PARTITION_BYTES);
 }
 
-/** `moldau.memory.max.bytes`, or else what suits this process. */
+/** Returns `moldau.memory.max.bytes`, or the default for this machine if it is not set. */
 function memoryMaxBytes({ memoryMaxBytes: set }: MemorySettings): number {
   if (set > 0) return set;
   const container = process.constrainedMemory();
@@ -111,7 +116,10 @@ function memoryMaxBytes({ memoryMaxBytes: set }: MemorySettings): number {
   return suitableMemory(memory, getHeapStatistics().heap_size_limit);
 }
 
-/** A quarter of what the machine or container has, or half of the heap, whichever is less; 64 to 512 MB. */
+/**
+ * Returns a quarter of the machine's or container's memory or half of the heap, whichever is less, clamped to
+ * between 64 and 512 MB.
+ */
 export function suitableMemory(machineBytes: number, heapBytes: number): number {
   return Math.max(LEAST_BYTES, Math.min(MOST_BYTES, Math.floor(machineBytes / 4), Math.floor(heapBytes / 2)));
 }

@@ -1,7 +1,7 @@
-// A few places for work that runs beside the event loop, in Node's thread pool: storage needs its threads as well. When all are taken the owners
-// (connections, mostly) take turns.
+// Limits concurrent jobs, such as those on the libuv thread pool, which disk I/O also needs. Waiters are
+// served round-robin by owner (usually a connection).
 //
-// Must stay true: never more at work than there are places; whoever takes one leaves it once.
+// Invariants: at most `permits` jobs run at a time; each acquire() is paired with exactly one release().
 import { FairQueue } from './fair-queue.ts';
 
 export class Places {
@@ -12,7 +12,7 @@ export class Places {
     this.#free = count;
   }
 
-  /** Undefined: the place is taken. Else it is when it resolves. */
+  /** Returns undefined if a permit was acquired immediately, else a promise that resolves once it is. */
   take(owner: object): Promise<void> | undefined {
     if (this.#free > 0) {
       this.#free -= 1;

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { Clock } from '@moldau/runtime';
 import { Turns } from './turns.ts';
 
-/** A clock on which work takes time, and an event loop that passes when the test says so. */
+/** A clock that advances as work is done, with an event loop that the test steps manually. */
 class WorkingClock implements Pick<Clock, 'monotonic' | 'defer'> {
   #nowMs = 0;
   #deferred: (() => void)[] = [];
@@ -20,13 +20,13 @@ class WorkingClock implements Pick<Clock, 'monotonic' | 'defer'> {
     this.#nowMs += ms;
   }
 
-  /** One pass of the event loop. False: there was nothing to do. */
+  /** Runs one event loop iteration. Returns false if there was nothing to run. */
   async pass(): Promise<boolean> {
     const deferred = this.#deferred;
     this.#deferred = [];
     for (const callback of deferred) {
       callback();
-      // What was resolved goes on before anything else, as in Node.
+      // Drain microtasks before the next callback, as Node.js does.
       for (let i = 0; i < 5; i++) await Promise.resolve();
     }
     return deferred.length > 0;
@@ -38,7 +38,7 @@ function scene(): { clock: WorkingClock; turns: Turns; log: string[] } {
   return { clock, turns: new Turns(clock as unknown as Clock, 2), log: [] };
 }
 
-/** Work of so many pieces of 1 ms each. */
+/** Runs a task whose steps take 1 ms each. */
 async function work(
   { clock, turns, log }: ReturnType<typeof scene>,
   owner: object,
@@ -87,7 +87,7 @@ test('owners take turns: a hundred pieces of one hold up nobody else', async () 
   const works = ['a', 'b', 'c'].map((name) => work(all, greedy, name, 4));
   works.push(work(all, {}, 'z', 4));
   while (await all.clock.pass()) {
-    // Until nobody waits.
+    // Run until no task is waiting.
   }
   await Promise.all(works);
   const order = all.log.filter((_, index) => index % 2 === 0).map((entry) => entry[0]);

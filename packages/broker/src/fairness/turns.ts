@@ -1,22 +1,26 @@
-// Long work on the event loop, cut into pieces, so that others get in between: a request over 500,000 elements, a batch of a million records.
+// Time-slices long-running work on the event loop, such as a request with 500,000 elements or a batch of a
+// million records.
 //
-//   work of A:  [ piece ] pause? no  [ piece ] pause? no  [ piece ] pause? yes ...                       ... [ piece ]
-//   event loop:                                            ^ a slice is over: sockets, timers, then   B ... then A again
+//   task A:      [ step ] [ step ] [ step ] yield                         [ step ] ...
+//   event loop:                             sockets, timers, task B ...
 //
-// Whoever works long asks `pause` between two pieces and awaits what it gets, if anything. All who wait go on one at a time, one for each pass of the
-// event loop, and the owners (connections, mostly) take turns: who has sent a hundred long requests waits for itself.
+// A long-running task calls `yieldIfNeeded` between steps and awaits the promise, if it gets one. One waiting
+// task resumes per event loop iteration, round-robin by owner (usually a connection). A client that sends a
+// hundred large requests therefore delays only itself.
 //
-// Must stay true: whoever waits goes on, in the order of its own calls; between two slices the event loop has had a whole pass.
+// Invariants:
+// - Every waiting task resumes, in FIFO order per owner.
+// - The event loop completes a full iteration between two slices.
 import type { Clock } from '@moldau/runtime';
 import { FairQueue } from './fair-queue.ts';
 
-/** How long work may go on before others get their turn, in ms. */
+/** The length of a time slice. */
 export const SLICE_MS = 2;
 
 export class Turns {
   readonly #clock: Clock;
   readonly #sliceMs: number;
-  /** When the work of this pass of the event loop began; undefined: nobody has asked yet. */
+  /** When the current slice began. Undefined if none has begun in this event loop iteration. */
   #sinceMs: number | undefined;
   readonly #waiting = new FairQueue<() => void>();
   #deferred = false;
@@ -26,12 +30,14 @@ export class Turns {
     this.#sliceMs = sliceMs;
   }
 
-  /** How many pieces of work wait for their turn. */
+  /** The number of tasks waiting to resume. */
   get waiting(): number {
     return this.#waiting.size;
   }
 
-  /** Says that work begins now, where it is known: what is done before the first `pause` counts as well. */
+  /**
+   * Starts a slice if none is running, so that work done before the first `yieldIfNeeded` call is counted.
+   */
   begin(): void {
     if (this.#sinceMs !== undefined) return;
     this.#sinceMs = this.#clock.monotonic();
@@ -39,8 +45,10 @@ export class Turns {
   }
 
   /**
-   * To be asked between two pieces of work, each of well under a millisecond. Undefined: go on. Else go on when it resolves.
-   * @param owner for whom the work is done: owners take turns
+   * Returns undefined if the slice has time left, else a promise that resolves when the task may resume. Call
+   * it between steps that each take well under a millisecond.
+   *
+   * @param owner waiting tasks resume round-robin by owner
    */
   pause(owner: object): Promise<void> | undefined {
     this.begin();
@@ -48,7 +56,7 @@ export class Turns {
     return new Promise((resolve) => this.#waiting.add(owner, resolve));
   }
 
-  /** Does `work` for each item, with pauses where it takes long. */
+  /** Calls `work` for each item, yielding whenever the slice is used up. */
   async each<Item>(owner: object, items: Iterable<Item>, work: (item: Item) => unknown): Promise<void> {
     for (const item of items) {
       const pause = this.pause(owner);

@@ -1,4 +1,4 @@
-// Whether a client may see or change access rules: there must be an authorizer, and the cluster's rules must let it.
+// Managing ACLs requires an authorizer and the matching permission on the cluster.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { AclOperation, CLUSTER_NAME, ResourceType } from '../image/acl-binding.ts';
 import { refusal, type Outcome } from '../settings/outcome.ts';
@@ -6,12 +6,12 @@ import { wordOf } from './audit/changes.ts';
 import { CLUSTER_REFUSED } from './access/refusal-text.ts';
 import type { RequestContext, Services } from './services.ts';
 
-/** Why not; undefined when it may. */
+/** Returns the error, or undefined if the client may alter ACLs. */
 export function mayAlterAcls(services: Services, context: RequestContext): Outcome | undefined {
   return refusalOf(services, context, AclOperation.ALTER, 'No Authorizer is configured.');
 }
 
-/** Why not; undefined when it may. */
+/** Returns the error, or undefined if the client may describe ACLs. */
 export function mayDescribeAcls(services: Services, context: RequestContext): Outcome | undefined {
   return refusalOf(services, context, AclOperation.DESCRIBE, 'No Authorizer is configured on the broker');
 }

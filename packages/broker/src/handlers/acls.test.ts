@@ -1,4 +1,3 @@
-// Access rules as administrators meet them.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import {

@@ -1,4 +1,3 @@
-// AddOffsetsToTxn: a transaction is going to commit offsets of a group.
 import {
   addOffsetsToTxnRequest,
   addOffsetsToTxnResponse,

@@ -1,4 +1,3 @@
-// AddPartitionsToTxn: partitions that a transaction is going to write to; from version 4 on it is brokers who ask, for many transactions.
 import {
   addPartitionsToTxnRequest,
   addPartitionsToTxnResponse,
@@ -8,6 +7,7 @@ import {
 import { addPartitionsToTxn as guard } from './access/transaction-guards.ts';
 import { defineApi } from './services.ts';
 
+/** From v4, only brokers send this request, and it can cover many transactions. */
 export const addPartitionsToTxn = defineApi<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse>({
   request: addPartitionsToTxnRequest,
   response: addPartitionsToTxnResponse,

@@ -1,4 +1,5 @@
-// What administrators look at: DescribeCluster, DescribeTopicPartitions, DescribeLogDirs, DescribeProducers, ElectLeaders, ListPartitionReassignments.
+// Tests DescribeCluster, DescribeTopicPartitions, DescribeLogDirs, DescribeProducers, ElectLeaders and
+// ListPartitionReassignments.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
@@ -178,7 +179,7 @@ test('ElectLeaders finds nothing to do where the preferred leader leads', () =>
       ['topic', [ErrorCode.ELECTION_NOT_NEEDED, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]],
       ['none', [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]],
     ]);
-    // All partitions, and none that is not led as preferred: nothing to report.
+    // When electing all partitions, those that already have their preferred leader are omitted.
     assert.deepEqual(
       (
         await ask(client, electLeadersRequest, electLeadersResponse, {

@@ -1,5 +1,5 @@
-// Every API in every version that is offered: a plain valid request is answered by something that the version can carry and that decodes to
-// the last byte. This finds fields that an answer sets in versions that do not have them.
+// Sends a valid request to every API in every supported version, and checks that the response encodes and
+// decodes completely. This catches handlers that set a field in a version that does not have it.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { errorName } from '@moldau/protocol';
@@ -23,13 +23,13 @@ interface Situation {
   readonly topic: string;
   readonly topicId: Uint8Array;
   readonly version: number;
-  /** A number that no other call has. */
+  /** Unique per call. */
   readonly call: number;
   readonly brokerId: string;
-  /** A member of group `g`, alone and stable. */
+  /** The only member of the stable group `g`. */
   readonly memberId: string;
   readonly generationId: number;
-  /** Of transactional id `x`, with an open transaction. */
+  /** The producer with transactional ID `x`, which has an open transaction. */
   readonly producerId: number;
   readonly producerEpoch: number;
 }
@@ -43,7 +43,7 @@ const producer = ({ producerId, producerEpoch }: Situation) => ({
   producerId,
   producerEpoch,
 });
-/** The topic by name, in the field called `field`, or from version `from` on by id. */
+/** Identifies the topic by ID from version `from` on, and otherwise by name in `field`. */
 const named = (s: Situation, from: number, field: 'topic' | 'name') =>
   s.version >= from ? { topicId: s.topicId } : { [field]: s.topic };
 const since = (s: Situation, version: number, fields: Record<string, unknown>): Record<string, unknown> =>
@@ -81,7 +81,7 @@ function shareRequests(): Readonly<Record<string, Build>> {
   };
 }
 
-/** For each API a request that succeeds, in the fields of any version. */
+/** A valid request for each API, for any version. */
 const REQUESTS: Readonly<Record<string, Build>> = {
   AddOffsetsToTxn: (s) => ({ ...producer(s), groupId: GROUP }),
   AddPartitionsToTxn: (s) =>
@@ -326,13 +326,13 @@ const REQUESTS: Readonly<Record<string, Build>> = {
 
 const EVERY_ACL = { resourceTypeFilter: 1, operation: 1, permissionType: 1 };
 
-/** Errors that these requests are to get, by API. */
+/** The errors that these requests are expected to get, by API. */
 const EXPECTED_ERRORS: Readonly<Record<string, readonly string[]>> = {
   AlterReplicaLogDirs: ['LOG_DIR_NOT_FOUND'],
   AlterShareGroupOffsets: ['GROUP_ID_NOT_FOUND'],
   AlterUserScramCredentials: ['RESOURCE_NOT_FOUND'],
   CreateAcls: ['SECURITY_DISABLED'],
-  // Nobody has logged in.
+  // The client is not authenticated.
   CreateDelegationToken: ['DELEGATION_TOKEN_REQUEST_NOT_ALLOWED'],
   DescribeDelegationToken: ['DELEGATION_TOKEN_REQUEST_NOT_ALLOWED'],
   ExpireDelegationToken: ['DELEGATION_TOKEN_REQUEST_NOT_ALLOWED'],
@@ -348,7 +348,7 @@ const EXPECTED_ERRORS: Readonly<Record<string, readonly string[]>> = {
   DescribeGroups: ['GROUP_ID_NOT_FOUND'],
   DescribeShareGroupOffsets: ['GROUP_ID_NOT_FOUND'],
   ElectLeaders: ['ELECTION_NOT_NEEDED'],
-  // Version 5 is about the next transaction, which has not begun.
+  // Version 5 refers to the next transaction, which has not begun.
   EndTxn: ['CONCURRENT_TRANSACTIONS', 'INVALID_TXN_STATE'],
   InitializeShareGroupState: ['NOT_COORDINATOR'],
   LeaveGroup: ['UNKNOWN_MEMBER_ID'],
@@ -357,12 +357,12 @@ const EXPECTED_ERRORS: Readonly<Record<string, readonly string[]>> = {
   PushTelemetry: ['UNKNOWN_SUBSCRIPTION_ID'],
   ReadShareGroupState: ['NOT_COORDINATOR'],
   ReadShareGroupStateSummary: ['NOT_COORDINATOR'],
-  // Nobody is asked to log in.
+  // The listener does not use SASL.
   SaslAuthenticate: ['ILLEGAL_SASL_STATE'],
   SaslHandshake: ['ILLEGAL_SASL_STATE'],
   ShareAcknowledge: ['SHARE_SESSION_NOT_FOUND'],
   ShareGroupDescribe: ['GROUP_ID_NOT_FOUND'],
-  // No group has begun with the partition.
+  // No share group has initialized the partition.
   ShareFetch: ['INVALID_REQUEST'],
   StreamsGroupDescribe: ['GROUP_ID_NOT_FOUND'],
   StreamsGroupTopologyDescriptionUpdate: ['UNSUPPORTED_VERSION'],
@@ -399,7 +399,7 @@ function nameOf(api: AnyApi): string {
   return api.request.name.replace(/Request$/, '');
 }
 
-/** A topic with a record, and a group with one member. */
+/** Creates a topic with one record and a group with one member. */
 async function prepare(
   cluster: SimulatedCluster,
   client: SimulatedClient,
@@ -422,7 +422,7 @@ async function prepare(
   };
 }
 
-/** A producer with an open transaction: of the topic, and of the group's offsets. */
+/** Opens a transaction that includes the topic and the group's offsets. */
 async function beginTransaction(
   cluster: SimulatedCluster,
   client: SimulatedClient,

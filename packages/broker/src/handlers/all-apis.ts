@@ -1,4 +1,4 @@
-// The table of everything this broker answers. What is here is advertised, and nothing else.
+// The table of supported APIs. ApiVersions advertises only what is listed here.
 import { addOffsetsToTxn } from './add-offsets-to-txn.ts';
 import { addPartitionsToTxn } from './add-partitions-to-txn.ts';
 import { alterClientQuotas } from './alter-client-quotas.ts';
@@ -85,7 +85,7 @@ import { unregisterController } from './unregister-controller.ts';
 import { updateFeatures } from './update-features.ts';
 import { writeTxnMarkers } from './write-txn-markers.ts';
 
-/** Every API by its key. */
+/** Returns all APIs, keyed by API key. */
 export function allApis(): ReadonlyMap<number, AnyApi> {
   const apis = new Map<number, AnyApi>();
   const all = [

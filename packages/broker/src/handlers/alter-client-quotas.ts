@@ -1,4 +1,4 @@
-// AlterClientQuotas: sets and removes quotas of users, client ids and addresses.
+// AlterClientQuotas and DescribeClientQuotas: quotas for users, client IDs and IP addresses.
 import {
   alterClientQuotasRequest,
   alterClientQuotasResponse,

@@ -1,4 +1,3 @@
-// Settings through the wire: described, changed while the broker runs, in effect at once and after a power cut.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';

@@ -1,4 +1,3 @@
-// AlterConfigs: replaces all settings of a resource by those named. Deprecated in favour of IncrementalAlterConfigs, and still in use.
 import {
   alterConfigsRequest,
   alterConfigsResponse,
@@ -12,6 +11,7 @@ import { alterConfigs as guard, deadLetterAuthorizer } from './access/config-gua
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
+/** Replaces all configs of a resource. Deprecated in favour of IncrementalAlterConfigs, but still in use. */
 export const alterConfigs = defineApi<AlterConfigsRequest, AlterConfigsResponse>({
   request: alterConfigsRequest,
   response: alterConfigsResponse,

@@ -1,4 +1,5 @@
-// AlterPartitionReassignments (KIP-455): moves partitions to other brokers. See metadata/reassign-partitions.ts for what that means here.
+// AlterPartitionReassignments and ListPartitionReassignments (KIP-455), and ElectLeaders (KIP-183). See
+// metadata/reassign-partitions.ts for how reassignment works in Moldau.
 import {
   alterPartitionReassignmentsRequest,
   alterPartitionReassignmentsResponse,

@@ -11,7 +11,7 @@ import type { RequestContext, Services } from './services.ts';
 
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
 
-/** How often others could get in, and the answer. */
+/** Runs the handler. Returns its results and how often it offered to yield. */
 async function moved(topics: { readonly name: string; readonly partitions: number[] }[]) {
   const connection = {};
   let pauses = 0;

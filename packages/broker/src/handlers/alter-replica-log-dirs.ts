@@ -1,5 +1,5 @@
-// AlterReplicaLogDirs (KIP-113): moves replicas between the log directories of a broker. A process has one, so the only place where a
-// replica can be sent is where it is.
+// AlterReplicaLogDirs and DescribeLogDirs (KIP-113). A process has a single log directory, so a replica can
+// only be "moved" to where it already is.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   alterReplicaLogDirsRequest,
@@ -27,15 +27,16 @@ export const alterReplicaLogDirs = defineApi<AlterReplicaLogDirsRequest, AlterRe
   },
 });
 
-/** Topics and partitions that are looked at between two pauses. */
+/** The number of topics and partitions processed between yields. */
 const STEP = 500;
 
-/** Yields for a pause. */
+/** Builds the response incrementally. */
 function* answering(
   services: Services,
   dirs: AlterReplicaLogDirsRequest['dirs'],
 ): Generator<undefined, AlterReplicaLogDirsResponse> {
-  // By topic and partition: of one that is named for two directories, the later counts, as in Kafka.
+  // Keyed by topic and partition. If a partition is listed under two directories, the last one wins, as in
+  // Kafka.
   const outcomes = new Map<string, Map<number, ErrorCode>>();
   let looked = 0;
   for (const { path, topics } of dirs) {

@@ -1,4 +1,4 @@
-// AlterUserScramCredentials: sets and takes away what users prove their passwords with.
+// AlterUserScramCredentials and DescribeUserScramCredentials (KIP-554).
 import {
   alterUserScramCredentialsRequest,
   alterUserScramCredentialsResponse,
@@ -46,7 +46,7 @@ export const alterUserScramCredentials = defineApi<
       return newAlterUserScramCredentialsResponse({ results });
     };
     if (deletions.length + upsertions.length > MAX_ALTERATIONS) return answeredAlike(TOO_MANY);
-    // The hashes are made before the metadata waits for them.
+    // Hash first, so that the metadata store does not have to wait for it.
     const hashed = new Map<CredentialUpsertion, ScramCredential>();
     for (const upsertion of upsertions) {
       await turns.pause(connection);

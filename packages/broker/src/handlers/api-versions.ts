@@ -1,5 +1,5 @@
-// ApiVersions: which APIs this broker has, in which versions. The one request that is answered even in a version that is not
-// known (KIP-511): with UNSUPPORTED_VERSION in the oldest form; see server/dispatch.ts.
+// ApiVersions: the supported APIs, versions and features. It is the only API that responds to an unknown
+// version (KIP-511); see server/dispatch.ts.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   apiVersionsRequest,
@@ -16,15 +16,16 @@ import { SUPPORTED_FEATURES } from '../image/features.ts';
 import type { MetadataImage } from '../image/image.ts';
 import { defineApi, type AnyApi } from './services.ts';
 
-/** Names of client software as Kafka allows them in its own metrics (KIP-511). */
+/** Valid client software names and versions (KIP-511). */
 const SOFTWARE = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/;
 const FIRST_WITH_SOFTWARE = 3;
-/** Clients that speak older versions give up when the lowest level of a feature is 0 (KAFKA-17011). */
+/** Clients that use older versions fail if a feature's minimum level is 0 (KAFKA-17011). */
 const FIRST_WITH_LEVEL_ZERO = 4;
 
 /**
- * Where Kafka 4 says something else than it serves, and clients have come to rely on it: librdkafka takes a broker that does not offer Produce 0 for
- * one that knows no compression (KAFKA-18659), and InitProducerId 6 is not stable yet (KIP-939).
+ * Kafka 4 advertises these ranges instead of the ones it supports, and clients rely on that. librdkafka
+ * disables compression unless Produce v0 is advertised (KAFKA-18659). InitProducerId v6 is not stable yet
+ * (KIP-939).
  */
 const ADVERTISED_OTHERWISE: ReadonlyMap<
   number,
@@ -35,12 +36,12 @@ const ADVERTISED_OTHERWISE: ReadonlyMap<
 ]);
 
 /**
- * Offered only while there are subscriptions, as Kafka offers them only with a plugin that takes metrics. Every client that is offered them asks, and
- * librdkafka then tells its user that its "client instance id changed".
+ * Advertised only while a subscription exists, as Kafka advertises them only if a metrics plugin is
+ * configured. Otherwise every client would call them, and librdkafka would log "client instance id changed".
  */
 const TELEMETRY: ReadonlySet<number> = new Set([ApiKey.GetTelemetrySubscriptions, ApiKey.PushTelemetry]);
 
-/** The answer that advertises exactly `apis`, which is looked at when it is asked for. */
+/** Builds a response that advertises exactly `apis`. */
 export function apiVersionsAnswer(apis: Iterable<AnyApi>, error: ErrorCode): ApiVersionsResponse {
   const apiKeys = [...apis]
     .map(({ request: { apiKey, lowestVersion, highestVersion } }) => {
@@ -86,7 +87,10 @@ export function apiVersions(apis: () => Iterable<AnyApi>): AnyApi {
   });
 }
 
-/** The features of the answer. The epoch only has to grow when a level changes; the image's version does. */
+/**
+ * The feature fields of the response. The epoch only has to increase when a level changes, so the image
+ * version serves.
+ */
 function featuresOf(
   image: MetadataImage,
   apiVersion: number,

@@ -1,12 +1,12 @@
-// Requests that are decided as a whole: a subscription, an assignment, a filter. They cannot be cut into pieces between which others get their turn, so their
-// lists have an end, far beyond what any client sends.
+// Some requests must be processed atomically, such as a subscription, an assignment or a filter. They cannot
+// be split into chunks, so their arrays are limited to a length far above what any client sends.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { refusal, type Outcome } from '../settings/outcome.ts';
 
-/** To sort so many names takes some 10 ms. */
+/** Sorting this many names takes about 10 ms. */
 export const MAX_WHOLE_ELEMENTS = 20_000;
 
-/** Undefined: no list of the request is too long. */
+/** Returns an error if a top-level array of the request is too long, else undefined. */
 export function lengthRefusal(request: object): Outcome | undefined {
   for (const [name, list] of Object.entries(request)) {
     if (Array.isArray(list) && list.length > MAX_WHOLE_ELEMENTS)

@@ -1,5 +1,6 @@
-// Which operations a client may do, as the bit fields of KIP-430: bit n stands for the AclOperation of code n. There is no
-// authorizer yet, so everyone may do all that exists for the kind of resource.
+// The authorized-operations bit fields of KIP-430, with every operation that exists for the resource type.
+// Bit n stands for the AclOperation with code n. If an authorizer is configured, the guards reduce them to
+// what the client may do.
 
 const READ = 3;
 const WRITE = 4;

@@ -1,4 +1,4 @@
-// Topics that are made because somebody asks for them: by clients' Metadata requests, and the broker's own.
+// Creates topics on demand: those that a Metadata request names, and the broker's internal topics.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { createTopics, type TopicToCreate } from '../metadata/create-topics.ts';
 import { INTERNAL_TOPICS, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC } from '../settings/internal-topics.ts';
@@ -9,8 +9,10 @@ import { propose } from './propose.ts';
 import type { Services } from './services.ts';
 
 /**
- * Makes the topic if it may be made, with the broker's defaults; NONE when it is there now, else why not.
- * @param quota of the client that asks, if it has one: while it is used up the topic is not made, and the client asks again
+ * Creates the topic with the broker's defaults. Returns NONE if it now exists, else the error.
+ *
+ * @param quota the client's mutation quota, if any. While it is exceeded, the topic is not created and the
+ *   client retries.
  */
 export async function autoCreateTopic(
   services: Services,
@@ -26,21 +28,21 @@ export async function autoCreateTopic(
   return error === ErrorCode.THROTTLING_QUOTA_EXCEEDED ? ErrorCode.UNKNOWN_TOPIC_OR_PARTITION : error;
 }
 
-/** Makes a topic of the broker's own if it is missing. */
+/** Creates an internal topic if it does not exist. */
 export async function ensureInternalTopic(services: Services, name: string): Promise<ErrorCode> {
   const image = services.metadata.image;
   if (image.topics.has(name)) return ErrorCode.NONE;
   return create(services, internalTopic(name, services.settings, image.brokers.size));
 }
 
-/** For what share groups have given up (KIP-1191). */
+/** Creates a dead-letter topic for records that share groups archive (KIP-1191). */
 export function createDeadLetterTopic(services: Services, name: string): Promise<ErrorCode> {
   const configs = [{ name: 'errors.deadletterqueue.group.enable', value: 'true' }];
   return create(services, { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs });
 }
 
 function internalTopic(name: string, settings: BrokerSettings, brokers: number): TopicToCreate {
-  // One process may have fewer brokers than Kafka's default of 3; their data is as safe with one.
+  // The replication factor is capped at the number of brokers. Durability does not depend on it.
   if (name === SHARE_STATE_TOPIC) {
     const { share } = settings;
     const replicationFactor = Math.min(share.topicReplicationFactor, brokers);

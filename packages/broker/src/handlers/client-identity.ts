@@ -1,8 +1,8 @@
-// Who a client is, in the words of client metrics subscriptions (KIP-714).
 import { uuidToString } from '@moldau/protocol/uuid.ts';
 import type { ClientIdentity } from '../telemetry/client-metrics/subscription.ts';
 import type { RequestContext } from './services.ts';
 
+/** Returns the client attributes that subscriptions match against. */
 export function clientIdentity(
   clientInstanceId: Uint8Array,
   { clientId, clientHost, connection }: RequestContext,

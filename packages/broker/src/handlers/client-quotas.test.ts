@@ -1,4 +1,5 @@
-// Quotas as clients meet them: throttle times in answers, connections that are held back afterwards, and nothing for those without a quota.
+// Tests throttle times in responses, the muting that follows, and that clients without a quota are
+// unaffected.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import {
@@ -31,7 +32,7 @@ import {
 import { simulate, type SimulatedCluster } from '../testing/simulated-cluster.ts';
 import type { SimulatedClient } from '../testing/simulated-client.ts';
 
-/** The name that every simulated client has. */
+/** The client ID of every simulated client. */
 const CLIENT_ID = 'simulated';
 const LARGE = 'x'.repeat(20_000);
 
@@ -58,7 +59,7 @@ const versions = (client: SimulatedClient) =>
     clientSoftwareVersion: '1',
   });
 
-/** The time until the connection answers again, in ms. */
+/** Returns how long the connection takes to respond, in ms. */
 async function silence(cluster: SimulatedCluster, client: SimulatedClient): Promise<number> {
   const sinceMs = cluster.now();
   await versions(client);
@@ -77,7 +78,7 @@ test('who produces too much is answered at once, told how long to wait, and hear
     const answer = await produceWhole(client, LARGE);
     assert.ok(cluster.now() - sentMs < 1000);
     assert.equal(answer.responses[0]?.partitionResponses[0]?.errorCode, ErrorCode.NONE);
-    // 20 KB within ten seconds are twice the quota.
+    // 20 KB in ten seconds is twice the quota.
     assert.ok(answer.throttleTimeMs > 9900 && answer.throttleTimeMs < 10_300, `${answer.throttleTimeMs}`);
     const other = await cluster.connect();
     assert.ok((await silence(cluster, other)) < 1000, 'another connection is not held back');
@@ -96,7 +97,7 @@ test('produce requests that wait behind one another are all taken, at the pace o
     await Promise.all(Array.from({ length: 30 }, () => produceWhole(client, LARGE)));
     await versions(client);
     const tookMs = cluster.now() - startMs;
-    // 600 KB at 10 KB/s; what the first ten seconds save up is part of the average.
+    // 600 KB at 10 KB/s, less the allowance of the first ten seconds.
     assert.ok(tookMs > 49_000 && tookMs < 62_000, `${tookMs} ms`);
     assert.equal((await readAll(client, 'topic')).length, 30);
   }));
@@ -196,7 +197,7 @@ test('changes of partitions beyond the quota are refused to clients that know of
       answer.topics.map(({ errorCode }) => errorCode),
       [ErrorCode.NONE, ErrorCode.THROTTLING_QUOTA_EXCEEDED, ErrorCode.THROTTLING_QUOTA_EXCEEDED],
     );
-    // Four permits were saved up, five were taken.
+    // The bucket held four tokens, and five were taken.
     assert.ok(answer.throttleTimeMs > 300 && answer.throttleTimeMs <= 500, `${answer.throttleTimeMs}`);
     const silentMs = await silence(cluster, client);
     assert.ok(silentMs >= answer.throttleTimeMs - 50, `silent for ${silentMs} ms`);

@@ -1,4 +1,4 @@
-// Client telemetry through the wire (KIP-714): subscriptions set by an administrator reach the client that matches, and what it pushes can be read.
+// Tests client telemetry (KIP-714) through the wire protocol.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode, errorName } from '@moldau/protocol';

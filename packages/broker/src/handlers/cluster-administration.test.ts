@@ -1,4 +1,4 @@
-// What administrators do to a cluster as a whole: features, brokers, the metadata quorum, the log level.
+// Tests cluster-wide administration: features, broker registration, the metadata quorum and the log level.
 import {
   consumerGroupHeartbeatRequest,
   consumerGroupHeartbeatResponse,
@@ -87,7 +87,7 @@ test('a cluster of older levels gets the groups of both new protocols when these
       const { errorCode } = await ask(client, updateFeaturesRequest, updateFeaturesResponse, fields);
       assert.equal(errorCode, ErrorCode.NONE);
     };
-    /** Of somebody who is no member: the group is looked for, or not. */
+    /** Heartbeats from an unknown member. The error shows whether the protocol is enabled. */
     const beats = async (): Promise<string[]> => {
       const fields = { groupId: 'g', memberId: 'm', memberEpoch: 1 };
       const consumer = ask(client, consumerGroupHeartbeatRequest, consumerGroupHeartbeatResponse, fields);

@@ -1,4 +1,3 @@
-// ConsumerGroupDescribe: epochs, members and assignments of consumer groups that this broker coordinates.
 import {
   consumerGroupDescribeRequest,
   consumerGroupDescribeResponse,

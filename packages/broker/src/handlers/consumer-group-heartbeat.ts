@@ -1,4 +1,4 @@
-// ConsumerGroupHeartbeat: a member of a consumer group of the new protocol (KIP-848) joins, lives, is told what to read, and leaves.
+// ConsumerGroupHeartbeat and ConsumerGroupDescribe (KIP-848), with their ACL checks.
 import {
   consumerGroupHeartbeatRequest,
   consumerGroupHeartbeatResponse,

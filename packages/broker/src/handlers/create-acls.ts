@@ -1,4 +1,4 @@
-// CreateAcls: adds access rules.
+// CreateAcls, DeleteAcls and DescribeAcls.
 import {
   createAclsRequest,
   createAclsResponse,

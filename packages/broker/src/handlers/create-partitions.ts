@@ -1,4 +1,3 @@
-// CreatePartitions: more partitions for topics. Never fewer: a record would have to go, or to change its place.
 import {
   createPartitionsRequest,
   createPartitionsResponse,
@@ -13,7 +12,7 @@ import { createPartitions as guard } from './access/topic-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
-/** From this version on the client knows THROTTLING_QUOTA_EXCEEDED (KIP-599). */
+/** From this version, clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599). */
 const STRICT_QUOTA_VERSION = 3;
 
 export const createPartitions = defineApi<CreatePartitionsRequest, CreatePartitionsResponse>({

@@ -1,4 +1,3 @@
-// Topics from their making to their end, through the wire: CreateTopics, CreatePartitions, DeleteTopics.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';

@@ -1,4 +1,4 @@
-// CreateTopics: makes topics, or says whether it could (validate-only), and tells each new topic's settings (KIP-525).
+// CreateTopics, CreatePartitions and DeleteTopics.
 import { uuidFromString } from '@moldau/protocol';
 import {
   createTopicsRequest,
@@ -16,7 +16,7 @@ import { createTopics as guard } from './access/topic-guards.ts';
 import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
-/** From this version on the client knows THROTTLING_QUOTA_EXCEEDED (KIP-599). */
+/** From this version, clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599). */
 const STRICT_QUOTA_VERSION = 6;
 
 export const createTopics = defineApi<CreateTopicsRequest, CreateTopicsResponse>({
@@ -48,7 +48,7 @@ export const createTopics = defineApi<CreateTopicsRequest, CreateTopicsResponse>
     );
     if (quota !== undefined) context.throttle(quota.throttleMs);
     const topics = answer ?? request.topics.map(({ name }) => ({ name, ...failure }));
-    // Each name once, as Kafka answers duplicates.
+    // One result per name, as Kafka does for duplicates.
     const byName = new Map(topics.map((topic) => [topic.name, resultOf(topic)]));
     return newCreateTopicsResponse({ topics: [...byName.values()] });
   },
@@ -62,7 +62,7 @@ function resultOf(topic: CreatedTopic): CreatableTopicResult {
     ...(topic.topicId === undefined ? {} : { topicId: uuidFromString(topic.topicId) }),
     numPartitions: topic.numPartitions ?? -1,
     replicationFactor: topic.replicationFactor ?? -1,
-    // Java's Admin does not take null for a topic that was made.
+    // The Java admin client does not accept null for a created topic.
     configs:
       topic.configs?.map(({ name, value, readOnly, configSource, isSensitive }) =>
         newCreatableTopicConfigs({ name, value, readOnly, configSource, isSensitive }),

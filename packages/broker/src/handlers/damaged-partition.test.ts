@@ -1,4 +1,3 @@
-// A partition whose files are missing, as clients see it: its requests get an error that they try again, all others are answered as ever.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';

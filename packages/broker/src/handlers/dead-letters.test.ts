@@ -13,7 +13,7 @@ import { simulate, type SimulatedCluster } from '../testing/simulated-cluster.ts
 const LETTERS = 'dlq.jobs';
 const GROUP = { resourceType: ConfigResourceType.GROUP, resourceName: 'group' };
 
-/** `value offset xDELIVERIES: why` of each letter. */
+/** Returns each dead letter as `value topic-partition offset group xDELIVERIES: message`. */
 async function letters(client: SimulatedClient): Promise<string[]> {
   const bytes = inOnePiece((await fetch(client, LETTERS, 0)).records);
   const found: string[] = [];
@@ -33,7 +33,7 @@ async function letters(client: SimulatedClient): Promise<string[]> {
   return found;
 }
 
-/** Jobs `a` to `d`, and a member that has them all. */
+/** Produces jobs `a` to `d` and returns a member that has acquired them all. */
 async function withJobs(
   cluster: SimulatedCluster,
 ): Promise<{ client: SimulatedClient; member: ShareMember }> {

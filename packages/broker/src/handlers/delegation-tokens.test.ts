@@ -1,4 +1,3 @@
-// Delegation tokens as clients meet them: who may have them, whom they let in, and what is told of them.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import {

@@ -1,6 +1,9 @@
-// CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken, DescribeDelegationToken (KIP-48, KIP-373).
+// CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and DescribeDelegationToken (KIP-48,
+// KIP-373).
 //
-// Must stay true: only who has logged in, and not by a token, learns of tokens or changes one; a secret is in answers to those who may use it, and nowhere else.
+// Invariants:
+// - Only a client that authenticated by other means than a token can see or change tokens.
+// - A token's HMAC appears only in responses to principals that may use it.
 import {
   createDelegationTokenRequest,
   createDelegationTokenResponse,
@@ -51,14 +54,14 @@ import { propose } from './propose.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
 
 const USER = 'User';
-/** In the times of answers that are refused before a token is looked at. */
+/** The timestamp in responses to requests that are rejected before any token is examined. */
 const NO_TIME = -1;
 
 const user = (principalName: string) => ({ principalType: USER, principalName });
-/** A user as access rules name him. */
+/** Returns the ACL resource name of a user. */
 const resourceOf = (name: string): string => `${USER}:${name}`;
 
-/** Why the client gets nothing to do with tokens, or the key of their secrets. */
+/** Returns the token secret key, or the error if this client may not use the token APIs. */
 function keyFor({ settings }: Services, { principal, connection }: RequestContext): string | ErrorCode {
   if (principal === ANONYMOUS || principal === BROKER_PRINCIPAL || connection.login.byToken)
     return ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED;
@@ -165,7 +168,7 @@ export const expireDelegationToken = defineApi<ExpireDelegationTokenRequest, Exp
   },
 });
 
-/** The token of this secret gets another end. */
+/** Changes the expiry time of the token with this HMAC. */
 async function moved(
   services: Services,
   context: RequestContext,

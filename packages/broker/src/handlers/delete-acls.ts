@@ -1,4 +1,3 @@
-// DeleteAcls: removes the access rules that filters name, and tells which they were.
 import {
   deleteAclsRequest,
   deleteAclsResponse,

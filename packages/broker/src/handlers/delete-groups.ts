@@ -1,4 +1,3 @@
-// DeleteGroups: deletes groups that have no members (KIP-229).
 import {
   deleteGroupsRequest,
   deleteGroupsResponse,

@@ -45,7 +45,7 @@ test('the start may lie within a batch', () =>
     await produce(client, 'topic', batchOf(['a', 'b', 'c']));
     assert.deepEqual(await deleteBefore(client, 1), [ErrorCode.NONE, 1]);
     assert.equal((await fetch(client, 'topic', 0)).errorCode, ErrorCode.OFFSET_OUT_OF_RANGE);
-    // The batch comes whole: the client drops what lies before its offset.
+    // The whole batch is returned. The client skips the records before its fetch offset.
     assert.ok((await fetch(client, 'topic', 1)).records!.length > 0);
   }));
 

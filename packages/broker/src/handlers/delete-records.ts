@@ -1,4 +1,4 @@
-// DeleteRecords (KIP-107): moves the start of a partition up, so that all before it is gone for every consumer.
+// DeleteRecords (KIP-107): advances the log start offset of partitions.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   deleteRecordsRequest,
@@ -15,7 +15,7 @@ import { deleteRecords as guard } from './access/topic-guards.ts';
 import { ledPartition } from './led-partition.ts';
 import { defineApi, type Services } from './services.ts';
 
-/** "Up to the high watermark." */
+/** The offset that means "up to the high watermark". */
 const HIGH_WATERMARK = -1;
 
 export const deleteRecords = defineApi<DeleteRecordsRequest, DeleteRecordsResponse>({

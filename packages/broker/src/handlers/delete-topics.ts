@@ -1,4 +1,3 @@
-// DeleteTopics: by name or (from version 6 on) by id. The disk space is free when the answer comes.
 import { isZeroUuid, uuidFromString, uuidToString } from '@moldau/protocol';
 import {
   deleteTopicsRequest,
@@ -14,9 +13,10 @@ import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
 const TOPIC_STATES_VERSION = 6;
-/** From this version on the client knows THROTTLING_QUOTA_EXCEEDED (KIP-599). */
+/** From this version, clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599). */
 const STRICT_QUOTA_VERSION = 5;
 
+/** Deletes topics by name or, from v6, by ID. The disk space is freed before the response is sent. */
 export const deleteTopics = defineApi<DeleteTopicsRequest, DeleteTopicsResponse>({
   request: deleteTopicsRequest,
   response: deleteTopicsResponse,
@@ -45,7 +45,7 @@ export const deleteTopics = defineApi<DeleteTopicsRequest, DeleteTopicsResponse>
     return newDeleteTopicsResponse({
       responses: results.map(({ name, topicId, errorCode, errorMessage }) =>
         newDeletableTopicResult({
-          // Before version 6 a result has to name its topic.
+          // The name is not nullable before version 6.
           name: context.apiVersion >= TOPIC_STATES_VERSION ? name : (name ?? ''),
           ...(topicId === null ? {} : { topicId: uuidFromString(topicId) }),
           errorCode,

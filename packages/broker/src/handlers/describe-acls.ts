@@ -1,4 +1,3 @@
-// DescribeAcls: the access rules that a filter names, by resource.
 import {
   describeAclsRequest,
   describeAclsResponse,

@@ -1,4 +1,3 @@
-// DescribeClientQuotas: which quotas users, client ids and addresses have.
 import {
   describeClientQuotasRequest,
   describeClientQuotasResponse,

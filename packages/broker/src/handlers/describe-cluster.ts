@@ -1,4 +1,5 @@
-// DescribeCluster: the brokers of the cluster and which one answers for it.
+// Cluster-wide administration: DescribeCluster, DescribeQuorum, UpdateFeatures, UnregisterBroker and
+// UnregisterController.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   describeClusterRequest,

@@ -1,4 +1,4 @@
-// DescribeConfigs: the settings of topics, brokers and groups, with where each value comes from (KIP-133, KIP-226).
+// DescribeConfigs (KIP-133, KIP-226), AlterConfigs, IncrementalAlterConfigs and ListConfigResources.
 import {
   describeConfigsRequest,
   describeConfigsResponse,
@@ -22,7 +22,7 @@ import { describeConfigs as guard } from './access/config-guards.ts';
 import { lengthRefusal } from './as-a-whole.ts';
 import { defineApi, type Services } from './services.ts';
 
-/** Of a setting or synonym, besides its texts. */
+/** The encoded size of a config or synonym, excluding its strings. */
 const FIXED_CONFIG_SIZE = 10;
 
 export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigsResponse>({
@@ -33,7 +33,7 @@ export const describeConfigs = defineApi<DescribeConfigsRequest, DescribeConfigs
     const { settings, brokerId, turns } = services;
     const context = { settings, brokerId, logLevel: services.logger.level, facts: factsOf(services) };
     const results = new Map<string, DescribeConfigsResult>();
-    // A few bytes of a request, the name of a group, are answered with kilobytes: there is an end to them.
+    // A few request bytes, such as a group name, produce kilobytes of response, so the total is limited.
     let room = settings.maxDescribedConfigBytes;
     for (const { resourceType, resourceName, configurationKeys } of request.resources) {
       await turns.pause(connection);
@@ -62,7 +62,7 @@ const NO_ROOM = refusal(
   'The answer has reached moldau.max.described.config.bytes: ask for fewer resources at a time, or without documentation.',
 );
 
-/** About how many bytes it is in the answer. */
+/** Returns the approximate size of the config in the response. */
 function sizeOf({ name, value, synonyms, documentation }: DescribeConfigsResourceResult): number {
   let size = FIXED_CONFIG_SIZE + name.length + (value?.length ?? 0) + (documentation?.length ?? 0);
   for (const synonym of synonyms)
@@ -85,7 +85,7 @@ function resultOf(config: DescribedConfig, request: DescribeConfigsRequest): Des
   });
 }
 
-/** What follows from flags and ports, in the words of settings. */
+/** Returns the config values that are derived from command-line flags and bound ports. */
 function factsOf(services: Services): ReadonlyMap<string, string> {
   const broker = services.metadata.image.brokers.get(services.brokerId);
   const facts = new Map([

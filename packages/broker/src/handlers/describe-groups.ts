@@ -1,4 +1,3 @@
-// DescribeGroups: state, protocol and members of groups that this broker coordinates.
 import {
   describeGroupsRequest,
   describeGroupsResponse,

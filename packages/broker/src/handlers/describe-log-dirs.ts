@@ -1,4 +1,3 @@
-// DescribeLogDirs: the size of each partition that this broker leads, and the space on its disk.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   describeLogDirsRequest,
@@ -45,7 +44,7 @@ export const describeLogDirs = defineApi<DescribeLogDirsRequest, DescribeLogDirs
   },
 });
 
-/** Undefined when the disk does not tell: the folder is gone, or cannot be read. */
+/** Returns undefined if the directory is missing or unreadable. */
 async function spaceOf({ logs, logger }: Services): Promise<{ free: number; total: number } | undefined> {
   try {
     return await logs.space();

@@ -1,5 +1,5 @@
-// DescribeQuorum (KIP-595): who keeps the metadata log, and how far everyone has read it. The log is embedded: one process writes it,
-// so its first broker speaks as the leader and only voter, and the others observe. All of them use the same image and are always caught up.
+// DescribeQuorum (KIP-595). Moldau has no quorum, so the first broker is reported as the leader and only
+// voter, and the others as observers. They share one metadata image and are always caught up.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   describeQuorumRequest,
@@ -31,7 +31,7 @@ export const describeQuorum = defineApi<DescribeQuorumRequest, DescribeQuorumRes
   guard,
   async handle(services, { apiVersion, connection }, { topics: asked }) {
     const message = apiVersion >= FIRST_WITH_NODES ? { errorMessage: '' } : {};
-    // As in Kafka, whoever asks for anything but that one partition gets an error for all.
+    // As in Kafka, a request for anything but the metadata partition fails for all partitions.
     const [only] = asked;
     const metadataOnly =
       asked.length === 1 &&
@@ -80,7 +80,7 @@ function quorumOf({ metadata: { image }, clock }: Services, apiVersion: number) 
   };
 }
 
-/** The voter, under its only address: a controller of its own it has not. */
+/** Returns the voter with its broker address, because there is no controller listener. */
 function nodesOf(image: MetadataImage) {
   const leader = image.brokers.get(controllerOf(image));
   if (leader === undefined) return [];

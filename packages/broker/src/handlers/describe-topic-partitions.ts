@@ -1,4 +1,4 @@
-// DescribeTopicPartitions (KIP-966): topics by name, in order of name, so many partitions at a time; a cursor says where to go on.
+// DescribeTopicPartitions (KIP-966): describes topics in name order, one page of partitions at a time.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   describeTopicPartitionsRequest,
@@ -77,7 +77,7 @@ export const describeTopicPartitions = defineApi<
   },
 });
 
-/** The first `most` of the names in order, from `from` on, each once. */
+/** Returns the `limit` smallest distinct names that are not less than `from`, sorted. */
 async function firstNames(
   names: Iterable<string>,
   from: string,

@@ -1,4 +1,3 @@
-// DescribeTransactions: the transactions of ids that this broker coordinates.
 import {
   describeTransactionsRequest,
   describeTransactionsResponse,

@@ -1,4 +1,3 @@
-// DescribeUserScramCredentials: which mechanisms users can log in with.
 import {
   describeUserScramCredentialsRequest,
   describeUserScramCredentialsResponse,

@@ -1,5 +1,5 @@
-// Settings of a topic that are changed while it is written to: each acts on what comes next, without a restart. What the partition does
-// with a setting is tested beside it; here it is that a change gets there.
+// Tests that topic config changes reach the partition without a restart. The partition's own tests cover what
+// each config does.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
@@ -27,7 +27,7 @@ const withTopic = (
 const set = async (client: SimulatedClient, name: string, value: string | null, resource = TOPIC) =>
   assert.equal(await setConfig(client, resource, name, value), ErrorCode.NONE);
 
-/** A record stamped with the time of now. */
+/** A batch with the current time as its timestamp. */
 const recordOfNow = (cluster: SimulatedCluster, text: string): Uint8Array =>
   batchOf([text], { timestamps: [cluster.now()] });
 
@@ -82,7 +82,7 @@ test('segment.bytes and retention.bytes: smaller segments from now on, and the o
     await write(2);
     await set(client, 'retention.bytes', '1');
     await cluster.sleep(3 * CHECK_MS);
-    // All in the active segment: nothing can go yet.
+    // Everything is in the active segment, so nothing can be deleted yet.
     assert.equal((await values(client)).length, 2);
     await set(client, 'segment.bytes', '1048576');
     await write(2);

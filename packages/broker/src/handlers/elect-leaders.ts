@@ -1,4 +1,3 @@
-// ElectLeaders: gives partitions back to their preferred leaders (KIP-183), or to any replica when there is no leader (KIP-460).
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   electLeadersRequest,
@@ -17,6 +16,7 @@ import { defineApi } from './services.ts';
 
 const FIRST_WITH_ERROR = 1;
 
+/** Elects the preferred replica (KIP-183), or any replica if the partition has no leader (KIP-460). */
 export const electLeaders = defineApi<ElectLeadersRequest, ElectLeadersResponse>({
   request: electLeadersRequest,
   response: electLeadersResponse,

@@ -1,4 +1,3 @@
-// EndTxn: commits or aborts a transaction.
 import {
   endTxnRequest,
   endTxnResponse,

@@ -31,7 +31,10 @@ interface Setting {
   readonly producer: SimulatedClient;
 }
 
-/** One broker, `topic` with three partitions, and a connection each for reading and writing. */
+/**
+ * Runs `body` against one broker with a three-partition `topic`, a consumer connection and a producer
+ * connection.
+ */
 function withTopic(body: (setting: Setting) => Promise<void>, options: ClusterOptions = {}): Promise<void> {
   return simulate(options, async (cluster) => {
     const producer = await cluster.connect();
@@ -41,7 +44,7 @@ function withTopic(body: (setting: Setting) => Promise<void>, options: ClusterOp
   });
 }
 
-/** Fetches that wait, in the broker. */
+/** The number of delayed fetches in the broker. */
 const waiting = (cluster: SimulatedCluster): number =>
   cluster.running.brokers[0]!.services.waitingFetches.size;
 
@@ -125,7 +128,7 @@ test('a client that believes in another leader epoch is told so', () =>
       (await fetch(consumer, 'topic', 0, { currentLeaderEpoch: 1 })).errorCode,
       ErrorCode.UNKNOWN_LEADER_EPOCH,
     );
-    // The epoch that it read last: one that ended here, and one that never was.
+    // lastFetchedEpoch: first the current epoch, then one that never existed.
     assert.equal((await fetch(consumer, 'topic', 1, { lastFetchedEpoch: 0 })).divergingEpoch.epoch, -1);
     assert.equal(
       (await fetch(consumer, 'topic', 1, { lastFetchedEpoch: 9 })).errorCode,
@@ -230,7 +233,7 @@ test('an orderly stop answers fetches that wait', () =>
     await answer;
   }));
 
-/** A fetch within a session: `topics` by partition and offset. */
+/** Builds a session Fetch request. `offsets` maps partitions to fetch offsets. */
 function inSession(
   sessionId: number,
   sessionEpoch: number,

@@ -1,4 +1,5 @@
-// Fetch: records from many partitions, by a session or in full; waits until there are `minBytes` of them, or something urgent to say, or time is up.
+// Fetch: reads records from many partitions, with or without a fetch session (KIP-227). The request waits
+// until `minBytes` are available, a partition has an error or other urgent update, or `maxWaitMs` expires.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   fetchRequest,
@@ -23,14 +24,14 @@ import {
 } from './fetch/read-targets.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
 
-/** Who asks, in `isolationLevel`. */
+/** A value of `isolationLevel`. */
 const READ_COMMITTED = 1;
 
-/** What a fetch is about: its partitions, and the session that remembers them, if any. */
+/** The partitions to fetch and the fetch session, if any. */
 interface Plan {
   readonly targets: FetchTargets;
   readonly session: FetchSession | undefined;
-  /** Only partitions with news are answered. */
+  /** If true, the response includes only partitions that have changed. */
   readonly incremental: boolean;
 }
 
@@ -68,7 +69,7 @@ function mayRead({ access, audit }: Services, context: RequestContext, topic: st
   return false;
 }
 
-/** The client has to wait. A session that this request was to begin has not begun. */
+/** Returns an empty response for a throttled client. Discards the session if this request created it. */
 function nothingNow({ fetchSessions }: Services, { session, incremental }: Plan): FetchResponse {
   if (session === undefined) return newFetchResponse();
   if (incremental) return newFetchResponse({ sessionId: session.id });
@@ -76,7 +77,7 @@ function nothingNow({ fetchSessions }: Services, { session, incremental }: Plan)
   return newFetchResponse();
 }
 
-/** Finds or makes the session. An error code: the client must begin a new one. */
+/** Finds or creates the fetch session. An error code means that the client must start a new session. */
 async function planOf(
   services: Services,
   context: RequestContext,
@@ -129,11 +130,11 @@ async function readUntilEnough(
   const wait = services.waitingFetches.open(partitionsOf(pass), maxWaitMs);
   if (wait === undefined) return pass;
   const forget = context.onClosed(() => wait.end('closed'));
-  // Records may have come between the pass and the wait, or other leaders.
+  // Records or a leader change may have arrived between the read and the start of the wait.
   if (services.metadata.image !== image || pass.reads.some(isOutdated)) wait.wake();
   try {
     for (;;) {
-      // What there is stays where it is meanwhile: ten thousand may wait.
+      // Hold no records while waiting, because ten thousand fetches may wait at the same time.
       releasePass(pass);
       pass = NOTHING_READ;
       void context.answerRoom(0);

@@ -1,4 +1,5 @@
-// FindCoordinator: which broker coordinates a group or a transactional id. The internal topic that decides it is made when it is first needed.
+// FindCoordinator: finds the coordinator of a group, transactional ID or share partition. Creates the
+// coordinator's internal topic on first use.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   findCoordinatorRequest,
@@ -24,16 +25,16 @@ interface Kind {
   readonly coordinatorOf: (services: Services) => { partitionFor(key: string): number };
 }
 
-/** By `keyType`. */
+/** Indexed by `keyType`. */
 const KINDS: readonly (Kind | undefined)[] = [
   { topic: GROUP_METADATA_TOPIC, coordinatorOf: ({ groups }) => groups },
   { topic: TRANSACTION_STATE_TOPIC, coordinatorOf: ({ transactions }) => transactions },
   { topic: SHARE_STATE_TOPIC, coordinatorOf: ({ shares }) => shares.coordinator },
 ];
 const SHARE = 2;
-/** Group, topic id, partition. */
+/** `groupId:topicId:partition` */
 const SHARE_KEY = /^.+:[\w-]{22}:\d+$/s;
-/** From this version on several keys are asked for at once. */
+/** From this version, a request can contain several keys. */
 const BATCHED_VERSION = 4;
 
 export const findCoordinator = defineApi<FindCoordinatorRequest, FindCoordinatorResponse>({

@@ -1,5 +1,4 @@
-// GetTelemetrySubscriptions (KIP-714): tells a client which of its metrics to push, and how often. One that no subscription matches is told
-// to push nothing, and asks again after the default interval.
+// GetTelemetrySubscriptions and PushTelemetry (KIP-714).
 import { UUID_LENGTH, isZeroUuid } from '@moldau/protocol/uuid.ts';
 import {
   getTelemetrySubscriptionsRequest,
@@ -13,6 +12,10 @@ import { ACCEPTED_COMPRESSION_TYPES } from '../telemetry/client-metrics/client-t
 import { clientIdentity } from './client-identity.ts';
 import { defineApi } from './services.ts';
 
+/**
+ * Returns the metrics that a client should push, and how often. A client that matches no subscription pushes
+ * nothing and polls again after the default interval.
+ */
 export const getTelemetrySubscriptions = defineApi<
   GetTelemetrySubscriptionsRequest,
   GetTelemetrySubscriptionsResponse

@@ -1,4 +1,4 @@
-// A consumer group through the wire, once from its first member to its deletion. Its decisions are tested in coordinator/group/.
+// End-to-end tests of a classic consumer group. The coordinator's logic is tested in coordinator/group/.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
@@ -78,7 +78,7 @@ test('two members share a group; one dies and the other goes on; commits survive
     assert.equal(Buffer.from((await waiting).assignment).toString(), 'p1');
     assert.equal(await stateOf(one, 'g'), 'Stable');
 
-    // The second falls silent: it is out after its session timeout of 10 s.
+    // The second member stops sending heartbeats and is removed after its 10 s session timeout.
     for (let i = 0; i < 12; i++) {
       await cluster.sleep(1000);
       await heartbeat(one, members[0]!);
@@ -139,7 +139,7 @@ test('FindCoordinator names one broker for a group, whichever is asked; the othe
 test('coordinators of what there is not are refused in words', () =>
   simulate({}, async (cluster) => {
     const client = await cluster.connect();
-    // A share group's coordinator has a topic id and a partition in its key.
+    // Key type 2 (share) requires a topic ID and a partition in the key. Key type 9 does not exist.
     for (const keyType of [2, 9]) {
       const answer = await ask(client, findCoordinatorRequest, findCoordinatorResponse, {
         keyType,

@@ -1,4 +1,3 @@
-// Heartbeat: a member is alive, and learns whether the group rebalances.
 import {
   heartbeatRequest,
   heartbeatResponse,

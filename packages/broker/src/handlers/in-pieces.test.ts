@@ -18,14 +18,14 @@ const BY_PARTITION: Pieces = {
   size: 4,
 };
 
-/** Time passes with each look at it, so that every question for a pause gets one. */
+/** A scheduler whose clock advances on every read, so that it always yields. */
 function busyTurns(): Turns {
   let nowMs = 0;
   const clock = { monotonic: () => (nowMs += 10), defer: (callback: () => void) => setImmediate(callback) };
   return new Turns(clock as unknown as Clock);
 }
 
-/** What a handler of partitions answers, and what it was asked. */
+/** Runs an echo handler. Returns the chunks that it received and the merged results. */
 async function answered(pieces: Pieces, request: object) {
   const asked: Topic[][] = [];
   const handle = (piece: Record<string, unknown>) => {
@@ -71,7 +71,7 @@ test('every element is answered once, the last that was asked of it, in pieces o
           }
         }
         assert.deepEqual(found, expected);
-        // A topic that goes on in the next piece is named there again.
+        // A topic that continues in the next chunk is repeated there.
         for (const piece of asked) assert.ok(countOf(piece) <= BY_PARTITION.size + 1, JSON.stringify(piece));
       },
     ),

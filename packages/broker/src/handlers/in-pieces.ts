@@ -1,47 +1,63 @@
-// A request about many things (topics with their partitions, groups, access rules) is answered a piece at a time, so that others get in between; and
-// what it names twice is answered once.
+// Splits a request with many elements (partitions, groups, ACLs) into chunks, and yields to the event loop
+// between them. Also removes duplicate elements.
 //
-//   a [0 1 2], b [0], a [2 3]   --tidy-->   a [0 1 2 3], b [0]   --cut-->   a [0 1 2] | a [3], b [0]   --handler, join-->   a [0 1 2 3], b [0]
+//   request        a [0 1 2], b [0], a [2 3]
+//   deduplicated   a [0 1 2 3], b [0]
+//   chunks         a [0 1 2]  |  a [3], b [0]
+//   response       a [0 1 2 3], b [0]
 //
-// Handlers see requests, smaller ones, and know nothing of it.
+// A handler sees each chunk as an ordinary request.
 //
-// Must stay true: a request that fits into a piece and names nothing twice goes to its handler as it is; the order of the answers is that in which
-// their elements were first named.
+// Invariants:
+// - A request that fits in one chunk and has no duplicates reaches its handler unchanged.
+// - Response elements are ordered by their first occurrence in the request.
 import type { Turns } from '../fairness/turns.ts';
 import type { AnyApi, Services } from './services.ts';
 
-/** One level of nested arrays. */
+/** One level of nested arrays, such as topics or partitions. */
 export interface Level {
   readonly asked: string;
-  /** Where the answers are. */
+  /** The name of the corresponding array in the response. */
   readonly answered: string;
-  /** The fields that say what an element is about. Empty: the element itself. Undefined: answers go by position, so that none may be left out. */
+  /**
+   * The fields that identify an element. If empty, the element is its own key. If undefined, responses are
+   * matched by position and duplicates are kept.
+   */
   readonly by: readonly string[] | undefined;
-  /** The same of an answer, above the last level, where it is told by others. */
+  /** The fields that identify a response element above the last level, if they differ from `keyFields`. */
   readonly answeredBy?: readonly string[];
 }
 
 export interface Pieces {
   readonly levels: readonly Level[];
-  /** Elements of a piece: about as many as are answered in a millisecond. */
+  /** Elements per chunk. Choose about as many as the handler processes in a millisecond. */
   readonly size: number;
-  /** An array in the elements of the last level that is worked on with them: what is above `LIGHT` of it counts as more elements. */
+  /**
+   * The name of an array inside the last-level elements that adds to their cost. Every
+   * `INNER_ITEMS_PER_ELEMENT` items count as one element.
+   */
   readonly inner?: string;
-  /** The handler refuses what is named twice: it is shown to it twice, whether it was named twice or more often. Otherwise the last one counts. */
+  /**
+   * Set if the handler rejects duplicates. A duplicated element is then passed to it exactly twice. Otherwise
+   * the last occurrence wins.
+   */
   readonly refusesRepeated?: boolean;
-  /** Answers each piece when the whole request asks for too much; undefined: it does not. */
+  /**
+   * Checks limits on the request as a whole. Returns a function that builds the error response for each
+   * chunk, or undefined if the request is within the limits.
+   */
   readonly refusal?: (services: Services, request: never) => ((piece: never) => object) | undefined;
 }
 
 type Struct = Record<string, unknown>;
 type Handle = (request: Struct) => Struct | undefined | Promise<Struct | undefined>;
 
-/** Elements that are looked at between two pauses. */
+/** The number of elements processed between yields. */
 const STEP = 500;
-/** How long the inner array is of an element that counts as one. */
+/** An element whose inner array has up to this many items counts as one element. */
 const LIGHT = 20;
 
-/** An element above the last level that is taken apart, and what is below it. */
+/** An element above the last level, together with its deduplicated children. */
 class Parent {
   readonly element: Struct;
   readonly below: Elements = new Map();
@@ -55,10 +71,15 @@ class Twice {
     this.element = element;
   }
 }
-/** By what they are about. */
+/** Elements by key. */
 type Elements = Map<unknown, unknown>;
 
-/** @param ways by the arrays that different versions of a request have; the first that it has elements in counts */
+/**
+ * Wraps an API so that its requests are handled in chunks.
+ *
+ * @param specs one per request layout, if that differs between versions. The first whose array is non-empty
+ *   is used.
+ */
 export function answeredInPieces(api: AnyApi, ways: readonly Pieces[]): AnyApi {
   const { request, response } = api;
   return {
@@ -79,7 +100,7 @@ export function answeredInPieces(api: AnyApi, ways: readonly Pieces[]): AnyApi {
   };
 }
 
-/** Answers the request by `handle`, in as many pieces as it takes. */
+/** Calls `handle` for each chunk of the request and merges the responses. */
 export function inPieces(
   pieces: Pieces,
   request: Struct,
@@ -118,7 +139,7 @@ async function eachPiece(
   return joined.answer;
 }
 
-/** Elements of the last level, and those without any below them; more than `enough` need not be counted. */
+/** Counts last-level elements, and higher elements that have no children. May stop counting above `limit`. */
 function countOf(request: Struct, levels: readonly Level[], enough: number): number {
   const [level, ...below] = levels;
   const elements = request[(level as Level).asked];
@@ -144,7 +165,7 @@ function weightOf(element: unknown, inner: string | undefined): number {
   return Math.max(1, ((element as Struct)[inner] as readonly unknown[]).length / LIGHT);
 }
 
-/** Puts the elements at `depth` into `into`, each once; yields for a pause. */
+/** Adds the elements at `depth` to `into`, without duplicates. Yields periodically. */
 function* tidying(pieces: Pieces, parent: Struct, depth: number, into: Elements): Generator<undefined, void> {
   const { asked, by } = pieces.levels[depth] as Level;
   const below = pieces.levels[depth + 1];
@@ -172,7 +193,9 @@ function* tidying(pieces: Pieces, parent: Struct, depth: number, into: Elements)
   }
 }
 
-/** Most topics of a long request have one partition: nothing in such a one is there twice, and taking it apart costs more than answering it. */
+/**
+ * Fast path: most topics in a large request have one partition, so there is nothing to deduplicate or split.
+ */
 function staysWhole({ levels, inner }: Pieces, element: Struct, depth: number): boolean {
   const below = (levels[depth + 1] as Level).asked;
   return (
@@ -180,9 +203,9 @@ function staysWhole({ levels, inner }: Pieces, element: Struct, depth: number): 
   );
 }
 
-/** Requests like `request`, which together have all the elements. */
+/** Yields copies of `request` that together contain all the elements. */
 function* cut({ levels, size, inner }: Pieces, request: Struct, elements: Elements): Generator<Struct, void> {
-  /** The request, and the elements that it goes on in: one for each level above the one that is worked on. */
+  /** The chunk being built, followed by the current element of each enclosing level. */
   let open: Struct[] = [withNone(request, 0)];
   let count = 0;
   yield* walk(elements, 0);
@@ -216,12 +239,12 @@ function* cut({ levels, size, inner }: Pieces, request: Struct, elements: Elemen
   }
 }
 
-/** The answers to the pieces as one: what two of them say of the same topic comes together. */
+/** Merges the chunks' responses, combining entries with the same key. */
 class Joined {
   readonly #levels: readonly Level[];
-  /** The elements of each array above the last level, by what they are about. */
+  /** An index by key for each response array above the last level. */
   readonly #known = new WeakMap<object, Map<unknown, Struct>>();
-  /** Its fields beside the elements are those of the last piece. */
+  /** The merged response. Its top-level fields come from the last chunk. */
   answer: Struct | undefined;
 
   constructor(levels: readonly Level[]) {
@@ -264,7 +287,7 @@ function keyOf(element: unknown, by: readonly string[]): unknown {
   return JSON.stringify(by.map((field) => plain((element as Struct)[field])));
 }
 
-/** What two equal values have in common. */
+/** Converts a value to one that can be compared with ===. */
 function plain(value: unknown): unknown {
   if (value instanceof Uint8Array)
     return Buffer.from(value.buffer, value.byteOffset, value.length).toString('latin1');

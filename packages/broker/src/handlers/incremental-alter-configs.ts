@@ -1,4 +1,3 @@
-// IncrementalAlterConfigs (KIP-339): sets, deletes, appends to or subtracts from single settings of a resource.
 import {
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
@@ -52,7 +51,10 @@ export const incrementalAlterConfigs = defineApi<
   },
 });
 
-/** The logger is not part of the metadata: its level changes at once, in this process, and until it ends. */
+/**
+ * The log level is not stored in the metadata. A change applies immediately, to this process only, until it
+ * exits.
+ */
 function alterLogger(
   { brokerId, logger }: Services,
   resource: AlterConfigsResource,

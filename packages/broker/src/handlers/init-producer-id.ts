@@ -1,4 +1,5 @@
-// InitProducerId: a producer id that no other producer has (KIP-98), or the one of a transactional id.
+// The transaction coordinator's APIs (KIP-98, KIP-664): InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn,
+// EndTxn, DescribeTransactions and ListTransactions.
 import {
   initProducerIdRequest,
   initProducerIdResponse,

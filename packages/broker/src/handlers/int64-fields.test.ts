@@ -1,5 +1,6 @@
-// Every int64 that the protocol allows has an answer, and Kafka's: a client that seeks to the largest offset must not lose its connection for it. The
-// values are put into the bytes of the request, since our own codecs write safe integers.
+// Every valid int64 must get the same response as from Kafka. For example, seeking to the largest offset must
+// not close the connection. The values are patched into the encoded request, because our codecs only write
+// safe integers.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { errorName, Reader, responseHeaderVersion, type Codec } from '@moldau/protocol';
@@ -39,7 +40,7 @@ import { simulate } from '../testing/simulated-cluster.ts';
 import { initialized, transactionCoordinator } from '../testing/transaction-calls.ts';
 import { errorCodesIn, wholeMessage } from '../testing/whole-message.ts';
 
-/** Stands where a value is to be put in. */
+/** A placeholder that is replaced in the encoded request. */
 const MARK = 0x0012_3456_789a_bcde;
 const MARK_BYTES = Buffer.from('00123456789abcde', 'hex');
 const LARGEST = 2n ** 63n - 1n;
@@ -48,7 +49,7 @@ const VALUES = [LARGEST, 2n ** 53n + 1n, SMALLEST];
 
 const transaction = { transactionalId: 'x', producerEpoch: 0 };
 
-/** A request with the mark in one of its fields, and the errors for the values above. */
+/** Requests with the placeholder in one field, and the expected error for each of `VALUES`. */
 const REQUESTS: readonly [Codec<never>, Codec<object>, number, Record<string, unknown>, ...string[]][] = [
   [
     fetchRequest,

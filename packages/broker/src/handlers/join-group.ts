@@ -1,4 +1,5 @@
-// JoinGroup: a member (re)joins its group and waits for the others.
+// The classic group protocol (JoinGroup, SyncGroup, Heartbeat, LeaveGroup) and group administration
+// (DescribeGroups, ListGroups, DeleteGroups), with their ACL checks.
 import {
   joinGroupRequest,
   joinGroupResponse,
@@ -16,7 +17,7 @@ export const joinGroup = defineApi<JoinGroupRequest, JoinGroupResponse>({
   guard,
   handle(services, context, request) {
     const answer = services.groups.joinGroup(request, context);
-    // It waits for other members.
+    // Release the response reservation and any large-request permit while waiting for other members.
     void context.answerRoom(0);
     return answer;
   },

@@ -1,4 +1,3 @@
-// LeaveGroup: members leave, by member id or instance id.
 import {
   leaveGroupRequest,
   leaveGroupResponse,

@@ -1,4 +1,4 @@
-// From the name or id that a request gives to the partition that this broker leads, or the error that tells the client where to turn.
+// Resolves a topic partition to the Partition that this broker leads, or to the error for the client.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { PartitionImage, TopicImage } from '../image/image.ts';
 import type { Partition } from '../partition/partition.ts';
@@ -11,7 +11,7 @@ export type LedPartition =
       readonly image: PartitionImage;
       readonly topic: TopicImage;
     }
-  /** `image` is there when the partition exists: it names the current leader (KIP-951). */
+  /** `image` is set if the partition exists, so that the response can name the current leader (KIP-951). */
   | {
       readonly error: ErrorCode;
       readonly partition: undefined;
@@ -19,7 +19,7 @@ export type LedPartition =
       readonly topic: TopicImage | undefined;
     };
 
-/** The partition `index` of the topic called `name`, if this broker leads it. */
+/** Returns the partition if this broker is its leader, else the error. */
 export function ledPartition(services: Services, name: string, index: number): LedPartition {
   const topic = services.metadata.image.topics.get(name);
   const image = topic?.partitions[index];
@@ -37,7 +37,7 @@ export function ledPartition(services: Services, name: string, index: number): L
   return { error: ErrorCode.NONE, partition, image, topic };
 }
 
-/** The error for a client that believes in leader epoch `claimed` (-1: none) while `current` is in force (KIP-320). */
+/** Validates the client's leader epoch (KIP-320). A negative `claimed` skips the check. */
 export function leaderEpochError(claimed: number, current: number): ErrorCode {
   if (claimed < 0 || claimed === current) return ErrorCode.NONE;
   return claimed < current ? ErrorCode.FENCED_LEADER_EPOCH : ErrorCode.UNKNOWN_LEADER_EPOCH;

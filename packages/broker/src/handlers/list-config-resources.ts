@@ -1,4 +1,3 @@
-// ListConfigResources (KIP-1142; version 0 lists client metrics resources only): which resources have, or can have, settings.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   listConfigResourcesRequest,
@@ -22,6 +21,9 @@ const LISTED: ReadonlySet<number> = new Set([
   ConfigResourceType.GROUP,
 ]);
 
+/**
+ * Lists the resources that can have configs (KIP-1142). Version 0 lists only client metrics subscriptions.
+ */
 export const listConfigResources = defineApi<ListConfigResourcesRequest, ListConfigResourcesResponse>({
   request: listConfigResourcesRequest,
   response: listConfigResourcesResponse,

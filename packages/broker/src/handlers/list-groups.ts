@@ -1,4 +1,3 @@
-// ListGroups: the groups that this broker coordinates.
 import {
   listGroupsRequest,
   listGroupsResponse,

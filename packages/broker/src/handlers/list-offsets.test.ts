@@ -53,7 +53,7 @@ const brief = ({ errorCode, offset, timestamp, leaderEpoch }: ListOffsetsPartiti
   leaderEpoch,
 ];
 
-/** Offsets 0 to 5, at times 10, 30, 20 | 40, 40 | 5. */
+/** Produces offsets 0 to 5 in three batches, with relative timestamps [10, 30, 20], [40, 40] and [5]. */
 function withRecords(body: (client: SimulatedClient) => Promise<void>): Promise<void> {
   return simulate({}, async (cluster) => {
     const client = await cluster.connect();
@@ -154,7 +154,7 @@ test('a stored batch whose records are not what it says is found as a whole', ()
     header.setInt32(BATCH_LAST_OFFSET_DELTA_AT, 2);
     header.setBigInt64(BATCH_MAX_TIMESTAMP_AT, BigInt(SOME_TIME + 10));
     header.setInt32(BATCH_CRC_AT, batchComputedCrc(batch, 0));
-    // As a broker did that took it from a producer.
+    // Bypass validation, as if a broker had accepted this batch from a producer.
     await new Promise((resolve) => partition!.appendOwn(batch, 0, resolve));
     const found = await list(client, SOME_TIME + 5);
     assert.deepEqual(brief(found), [ErrorCode.NONE, 0, SOME_TIME + 10, 0]);

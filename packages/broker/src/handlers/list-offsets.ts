@@ -1,4 +1,4 @@
-// ListOffsets: the offset for a time, the earliest, the latest, or that of the largest timestamp, of each partition named.
+// ListOffsets: looks up an offset by timestamp, or the earliest, latest or max-timestamp offset.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   listOffsetsRequest,
@@ -24,12 +24,12 @@ import { leaderEpochError, ledPartition } from './led-partition.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
 
 const READ_COMMITTED = 1;
-/** From this version on the answer has leader epochs. */
+/** From this version, the response includes leader epochs. */
 const LEADER_EPOCH_VERSION = 4;
-/** From this version on clients know OFFSET_NOT_AVAILABLE. */
+/** From this version, clients understand OFFSET_NOT_AVAILABLE. */
 const NOT_AVAILABLE_VERSION = 5;
 
-/** From which version on each special timestamp may be asked for. */
+/** The first API version that supports each special timestamp. */
 const FIRST_VERSION: ReadonlyMap<number, number> = new Map([
   [MAX_TIMESTAMP, 7],
   [EARLIEST_LOCAL_TIMESTAMP, 8],
@@ -85,7 +85,8 @@ async function find(
   if (led.partition === undefined) return failed(asked.partitionIndex, led.error);
   const epochError = leaderEpochError(asked.currentLeaderEpoch, led.image.leaderEpoch);
   if (epochError !== ErrorCode.NONE) return failed(asked.partitionIndex, epochError);
-  // Offsets never go back (KIP-207): where a later one may have been told elsewhere, the client asks again.
+  // Offsets must never go backwards (KIP-207). Without the lease, another leader may have reported a higher
+  // one, so the client must retry.
   if (!services.holdsLease()) return failed(asked.partitionIndex, notAvailable(context));
   try {
     const found = await findOffset(led.partition, asked.timestamp, readCommitted, led.image.leaderEpoch, {

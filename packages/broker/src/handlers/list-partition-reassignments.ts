@@ -1,5 +1,3 @@
-// ListPartitionReassignments: which partitions are on the move. Brokers of one process share their data, so a move is over when it has
-// been decided: there is never one under way.
 import {
   listPartitionReassignmentsRequest,
   listPartitionReassignmentsResponse,
@@ -10,6 +8,7 @@ import {
 import { listPartitionReassignments as guard } from './access/cluster-guards.ts';
 import { defineApi } from './services.ts';
 
+/** Always empty. Brokers share their storage, so a reassignment is complete as soon as it is committed. */
 export const listPartitionReassignments = defineApi<
   ListPartitionReassignmentsRequest,
   ListPartitionReassignmentsResponse

@@ -1,4 +1,3 @@
-// ListTransactions: the transactions that this broker coordinates.
 import {
   listTransactionsRequest,
   listTransactionsResponse,

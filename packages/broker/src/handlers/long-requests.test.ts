@@ -1,4 +1,5 @@
-// Requests about very many things, or about the same one again and again: the answer is bounded, every element has its answer, and others are served meanwhile.
+// Tests requests with very many or duplicate elements. The response must be bounded and complete, and other
+// clients must be served meanwhile.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
@@ -20,7 +21,7 @@ import { createTopic } from '../testing/calls.ts';
 import { findCoordinator } from '../testing/group-calls.ts';
 import { simulate } from '../testing/simulated-cluster.ts';
 
-/** More than is read or written at once. */
+/** More elements than are decoded or encoded in one step. */
 const MANY = 12_000;
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
 
@@ -53,7 +54,7 @@ test('a long request has an answer for each element, one for each topic, while o
         { name: 'none', partitions: [{ partitionIndex: 0 }] },
       ],
     });
-    // Behind it on the same connection: answered in its turn.
+    // A later request on the same connection must wait for the large one.
     const behind = ask(client, metadataRequest, metadataResponse, { topics: [{ name: 't' }] });
     await ask(other, metadataRequest, metadataResponse, { topics: [{ name: 't' }] });
     const { topics } = await long;

@@ -1,5 +1,5 @@
-// Metadata: the brokers, and of the topics asked for (or all) who leads which partition. Creates a topic that is asked for and missing, if both
-// client and settings allow it.
+// Metadata: returns the brokers and the partition leaders of the requested topics. Creates missing topics if
+// both the request and the broker config allow it.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   metadataRequest,
@@ -21,7 +21,7 @@ import { CLUSTER_OPERATIONS, TOPIC_OPERATIONS } from './authorized-operations.ts
 import { autoCreateTopic } from './auto-create-topic.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
 
-/** From this version on an empty list means no topic; before, all. */
+/** From this version, an empty list means no topics. Before, it meant all topics. */
 const NULL_MEANS_ALL_VERSION = 1;
 
 export const metadata = defineApi<MetadataRequest, MetadataResponse>({
@@ -64,7 +64,7 @@ async function describeAsked(
     }
     return topics;
   }
-  // Versions that cannot say it are read as allowing it.
+  // Versions without this field decode it as true.
   const mayCreate = request.allowAutoTopicCreation && services.settings.autoCreateTopicsEnable;
   const named = request.topics ?? [];
   if (
@@ -130,13 +130,13 @@ function describe(services: Services, topic: TopicImage, request: MetadataReques
   });
 }
 
-/** All of them where the partition's files are damaged: they are the same files. */
+/** If the partition is corrupt, all replicas are offline, because they share the same files. */
 export function offlineReplicas({ partitions }: Services, topic: TopicImage, index: number): number[] {
   const damaged = partitions.get(topic.id, index)?.log.damage !== undefined;
   return damaged ? [...topic.partitions[index]!.replicas] : [];
 }
 
-/** The broker that answers for the cluster: the one of the lowest id. -1: the last one has just left. */
+/** Returns the lowest broker ID, which is reported as the controller, or -1 if no broker is registered. */
 export function controllerOf(image: MetadataImage): number {
   return image.brokers.size === 0 ? -1 : Math.min(...image.brokers.keys());
 }

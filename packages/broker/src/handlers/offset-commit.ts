@@ -1,4 +1,5 @@
-// OffsetCommit: how far a group has read.
+// Committed offsets: OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete (KIP-496), with their ACL
+// checks.
 import {
   offsetCommitRequest,
   offsetCommitResponse,

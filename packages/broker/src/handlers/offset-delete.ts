@@ -1,4 +1,3 @@
-// OffsetDelete: forgets how far a group has read some partitions (KIP-496).
 import {
   offsetDeleteRequest,
   offsetDeleteResponse,

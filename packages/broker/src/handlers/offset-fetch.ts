@@ -1,4 +1,3 @@
-// OffsetFetch: how far groups have read.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newOffsetFetchResponse,
@@ -44,8 +43,9 @@ export const offsetFetch = defineApi<OffsetFetchRequest, OffsetFetchResponse>({
 });
 
 /**
- * Whoever begins to read where a group has stopped would read and write again what others have done since, if this broker was replaced without hearing of
- * it. Other answers of a coordinator are records, which are refused then.
+ * Confirms that this broker has not been replaced as coordinator without noticing. Stale offsets would make a
+ * consumer reprocess records. Other coordinator APIs need no such check, because they write records and are
+ * fenced.
  */
 async function stillCoordinates(
   { groups, partitions, metadata }: Services,
@@ -59,7 +59,10 @@ async function stillCoordinates(
   return confirmed.every(({ status }) => status === 'fulfilled');
 }
 
-/** The oldest versions have room for an error only beside each partition: without it they would read that nothing was committed. */
+/**
+ * The oldest versions have only per-partition errors. Without one, the client would conclude that nothing was
+ * committed.
+ */
 function notCoordinator({ groups, topics }: OffsetFetchResponse): OffsetFetchResponse {
   const errorCode = ErrorCode.NOT_COORDINATOR;
   return newOffsetFetchResponse({

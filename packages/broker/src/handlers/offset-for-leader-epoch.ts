@@ -1,4 +1,5 @@
-// OffsetForLeaderEpoch (KIP-101, KIP-320): where an epoch ended, for consumers that check whether what they read is still there.
+// OffsetForLeaderEpoch (KIP-101, KIP-320): returns the end offset of a leader epoch. Consumers use it to
+// detect truncation.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newEpochEndOffset,
@@ -46,7 +47,7 @@ function endOffset(services: Services, topic: string, asked: OffsetForLeaderPart
       : leaderEpochError(asked.currentLeaderEpoch, led.image.leaderEpoch);
   if (led.partition === undefined || error !== ErrorCode.NONE)
     return newEpochEndOffset({ partition: asked.partition, errorCode: error });
-  // The epoch in force has not ended: it reaches to the end of what can be read.
+  // The current epoch ends at the high watermark.
   if (asked.leaderEpoch === led.image.leaderEpoch) {
     return newEpochEndOffset({
       partition: asked.partition,

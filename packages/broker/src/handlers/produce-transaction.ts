@@ -1,4 +1,5 @@
-// The transactional side of Produce: which requests may hold batches of transactions, and how a partition has the transaction verified before the first.
+// The transactional checks of Produce. Validates transactional requests, and verifies a transaction with its
+// coordinator before a partition accepts its first batch (KIP-890).
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { ProduceRequest } from '@moldau/protocol/generated/produce.ts';
 import {
@@ -14,13 +15,17 @@ import type { TransactionGate } from '../partition/transaction-verifications.ts'
 import { ledPartition } from './led-partition.ts';
 import type { Services } from './services.ts';
 
-/** From this version on clients know TRANSACTION_ABORTABLE. */
+/** From this version, clients understand TRANSACTION_ABORTABLE. */
 const ABORTABLE_VERSION = 11;
-/** From this version on (transaction version 2) the broker adds the partition to the transaction; older clients have done so themselves. */
+/**
+ * From this version (transaction version 2), the broker adds the partition to the transaction. Older clients
+ * add it themselves.
+ */
 const ADDS_PARTITIONS_VERSION = 12;
 
 /**
- * Why the whole request is refused: batches of transactions need a transactional id, and are of one producer. NONE when it is not.
+ * Checks that transactional batches come with a transactional ID and from a single producer. Returns the
+ * error for the whole request, or NONE.
  */
 export function transactionProblem(request: ProduceRequest): ErrorCode {
   let producerId: number | undefined;
@@ -41,13 +46,13 @@ export function transactionProblem(request: ProduceRequest): ErrorCode {
 }
 
 /**
- * How long the end of the last transaction is waited for before a producer is told of it: 127 ms in all. Kafka waits 100 ms
- * (`add.partitions.to.txn.retry.backoff.max.ms`).
+ * Backoff while the previous transaction completes, 127 ms in total, before the producer gets an error. Kafka
+ * waits 100 ms (`add.partitions.to.txn.retry.backoff.max.ms`).
  */
 const FIRST_PAUSE_MS = 1;
 const LAST_PAUSE_MS = 64;
 
-/** Undefined: nothing is verified. */
+/** Returns undefined if the batch needs no verification. */
 export function transactionGate(
   services: Services,
   apiVersion: number,
@@ -57,7 +62,8 @@ export function transactionGate(
 ): TransactionGate | undefined {
   if (transactionalId === null || !isTransactional(records)) return undefined;
   const bumpsEpochs = apiVersion >= ADDS_PARTITIONS_VERSION;
-  // Newer clients count on the broker to add the partition: nobody else would, and its transaction would never end.
+  // Verification cannot be disabled for newer clients. They rely on the broker to add the partition, and
+  // otherwise it would never get a marker.
   if (!services.settings.transactionPartitionVerification && !bumpsEpochs) return undefined;
   const { topic, index, image } = partition;
   let pauseMs = FIRST_PAUSE_MS;
@@ -89,7 +95,10 @@ export function transactionGate(
   };
 }
 
-/** What the transaction's coordinator said, in terms that a producer of that version understands and tries again where that helps. */
+/**
+ * Maps a coordinator error to one that this Produce version understands, and that is retriable if a retry can
+ * succeed.
+ */
 function producerErrorOf(error: ErrorCode, apiVersion: number): ErrorCode {
   switch (error) {
     case ErrorCode.PRODUCER_FENCED:
@@ -108,7 +117,7 @@ function producerErrorOf(error: ErrorCode, apiVersion: number): ErrorCode {
   }
 }
 
-/** By the header alone, which has not been checked yet. */
+/** Inspects only the batch header, which has not been validated yet. */
 export function isTransactional(records: Uint8Array): boolean {
   return (
     records.length >= RECORD_BATCH_OVERHEAD &&

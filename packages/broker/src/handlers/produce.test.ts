@@ -25,7 +25,7 @@ import { findCoordinator } from '../testing/group-calls.ts';
 import { encodeRequest, type SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate, type SimulatedCluster } from '../testing/simulated-cluster.ts';
 
-/** A cluster of one broker with a topic of one partition. */
+/** Runs `body` against one broker with a single-partition topic. */
 function withTopic(
   configs: Record<string, string>,
   body: (client: SimulatedClient, cluster: SimulatedCluster) => Promise<void>,
@@ -64,7 +64,7 @@ test('a request for very many partitions is not overtaken by the one behind it',
       newProduceRequest({ acks: 0, timeoutMs: 1000, topicData }),
       produceTo('topic', 0, batchOf(['behind']), 0),
     ];
-    // They arrive together.
+    // Send both requests in one write.
     client.sendBytes(
       Buffer.concat(requests.map((request) => encodeRequest(produceRequest, request, PRODUCE_BY_NAME, 1))),
     );
@@ -170,7 +170,7 @@ test('of a pipeline whose first batch is refused, no later sequence gets in', ()
       produce(client, 'topic', sequenced(['ok'], id, 1)),
     ]);
     assert.equal(large.errorCode, ErrorCode.MESSAGE_TOO_LARGE);
-    // Kafka lets a producer that it does not know begin anywhere; so the second is taken.
+    // As in Kafka, an unknown producer may start at any sequence, so the second batch is accepted.
     assert.equal(next.errorCode, ErrorCode.NONE);
   }));
 
@@ -383,7 +383,7 @@ test('a full disk is KAFKA_STORAGE_ERROR; once there is space, everything goes o
     let failed = 0;
     const big = 'x'.repeat(700_000);
     let sequence = 1;
-    // What the write-ahead log has allocated still takes a while to fill.
+    // Space that the write-ahead log has preallocated must fill up first.
     while (failed === 0 && sequence < 500) {
       const answer = await produce(client, 'topic', sequenced([big], id, sequence));
       if (answer.errorCode === ErrorCode.NONE) sequence += 1;

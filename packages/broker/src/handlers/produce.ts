@@ -1,5 +1,6 @@
-// Produce: appends one record batch to each partition named and answers when all of them are durable (acks 1 and -1 alike:
-// nothing is acknowledged before it survives a power cut), or not at all (acks 0).
+// Produce: appends one record batch to each partition and responds once all of them are durable. acks=1
+// behaves like acks=all: nothing is acknowledged until it would survive a power failure. acks=0 gets no
+// response.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newBatchIndexAndErrorMessage,
@@ -28,11 +29,11 @@ import { RefusedAhead, sentBatch } from './refused-ahead.ts';
 import { transactionGate, transactionProblem } from './produce-transaction.ts';
 import { defineApi, type RequestContext, type Services } from './services.ts';
 
-/** From this version on topics are named by id. */
+/** From this version, topics are identified by ID. */
 const TOPIC_IDS_VERSION = 13;
-/** From this version on the answer can name the current leader (KIP-951). */
+/** From this version, the response can name the current leader (KIP-951). */
 const LEADER_VERSION = 10;
-/** Topics and partitions that are appended to without a pause. */
+/** The number of topics and partitions processed between yields. */
 const PARTITIONS_AT_ONCE = 100;
 /** acks=all */
 const ALL_REPLICAS = -1;
@@ -42,9 +43,10 @@ export const produce = defineApi<ProduceRequest, ProduceResponse>({
   response: produceResponse,
   guard,
   handle(services, context, request) {
-    // Counted before it is appended: no request that is on its way behind this one starts when this one is too much.
+    // Record the quota usage before appending, so that requests queued after this one do not start if it is
+    // throttled.
     countProduced(services, context);
-    // As the guard has seen them: an id that becomes known later was not checked.
+    // Use the same image as the guard. A topic ID that appears later has not been authorized.
     const { topicNamesById } = services.metadata.image;
     return new Promise((resolve, reject) => {
       const response = newProduceResponse();
@@ -83,12 +85,14 @@ export const produce = defineApi<ProduceRequest, ProduceResponse>({
   },
 });
 
-/** Connections whose request is still being appended: what they produce behind it waits, or it could overtake. */
+/** Connections with a partly appended request. Their later Produce requests wait, to preserve order. */
 const appending = new WeakMap<object, Promise<void>>();
 
 /**
- * Does all the work now, unless there is so much of it that others have to get in between.
- * @param workOn does some of it; true when all is done
+ * Runs the work synchronously if it takes one step and no earlier request is pending. Otherwise runs it
+ * time-sliced, in order.
+ *
+ * @param step does part of the work and returns true when finished
  */
 function inOrder(turns: Turns, connection: object, workOn: () => boolean): Promise<void> | undefined {
   const before = appending.get(connection);
@@ -162,7 +166,8 @@ function appendTo(
   if (services.logs.readOnly === true)
     return refused(ErrorCode.POLICY_VIOLATION, 'The broker runs with --read-only and accepts no records.');
   const { partition, image } = led;
-  // Replicas share their data: a record is as durable when the other brokers are away.
+  // Only the replica count matters. Replicas share storage, so durability does not depend on which brokers
+  // are up.
   if (request.acks === ALL_REPLICAS && image.replicas.length < partition.config.minInsyncReplicas) {
     return refused(
       ErrorCode.NOT_ENOUGH_REPLICAS,
@@ -203,7 +208,7 @@ function recordError({ index, message }: RecordProblem): BatchIndexAndErrorMessa
   return newBatchIndexAndErrorMessage({ batchIndex: index, batchIndexErrorMessage: message });
 }
 
-/** Tells the client who leads now, so that it need not ask for metadata first (KIP-951). */
+/** Adds the current leader to the response, which saves the client a Metadata request (KIP-951). */
 function nameLeader(
   services: Services,
   { connection }: RequestContext,

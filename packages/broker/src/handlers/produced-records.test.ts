@@ -1,4 +1,4 @@
-// Batches whose records are not what their header says, through the whole broker: none is stored, so none is in the way of a consumer.
+// Tests that a batch whose records do not match its header is never stored, so it cannot block consumers.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
@@ -34,7 +34,7 @@ const LIES: Readonly<Record<string, Change>> = {
   },
 };
 
-/** A batch of two records, changed, with the CRC that belongs to it. */
+/** Builds a two-record batch, mutates it and recomputes its CRC. */
 function changed(codec: CodecName, change: Change): Uint8Array {
   const bytes = batchOf(['one', 'two'], { codec });
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);

@@ -1,4 +1,4 @@
-// A change of the metadata asked for by a request: decided, made durable, carried out on disk.
+// Applies a metadata change on behalf of a request.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage } from '../image/image.ts';
@@ -8,10 +8,15 @@ import type { Services } from './services.ts';
 
 export type Proposed<Answer> =
   | { readonly answer: Answer; readonly failure: undefined }
-  /** It could not be stored: nothing has changed, and the client may try again; not if there is too much metadata. */
+  /**
+   * The change could not be stored and nothing has changed. The error is retriable unless the metadata is
+   * full.
+   */
   | { readonly answer: undefined; readonly failure: Outcome };
 
-/** Proposes, and waits until partitions that were added are open, and those removed are gone. */
+/**
+ * Proposes a change. Waits until it is durable, new partitions are open and deleted partitions are removed.
+ */
 export async function propose<Answer>(
   services: Services,
   decide: (image: MetadataImage) => { readonly changes: readonly MetadataChange[]; readonly answer: Answer },

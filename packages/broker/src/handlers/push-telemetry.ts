@@ -1,4 +1,3 @@
-// PushTelemetry (KIP-714): takes metrics that a client was asked for.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newPushTelemetryResponse,
@@ -11,7 +10,7 @@ import { UUID_LENGTH } from '@moldau/protocol/uuid.ts';
 import { clientIdentity } from './client-identity.ts';
 import { defineApi } from './services.ts';
 
-/** Kafka keeps the uuids below this number for itself, zero among them. */
+/** Kafka reserves the UUIDs from zero up to this number. */
 const RESERVED_UUIDS = 100;
 
 export const pushTelemetry = defineApi<PushTelemetryRequest, PushTelemetryResponse>({

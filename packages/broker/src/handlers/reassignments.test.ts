@@ -1,5 +1,5 @@
-// A partition that moves from broker to broker, with clients at work: they are sent from the old leader to the new one, and find there what was
-// written before.
+// Tests that active clients follow a reassigned partition to its new leader and find all earlier records
+// there.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode, errorName } from '@moldau/protocol';
@@ -47,7 +47,7 @@ import { simulate, type SimulatedCluster } from '../testing/simulated-cluster.ts
 
 const READ_COMMITTED = 1;
 
-/** Produces to partition 0 of the topic within the producer's transaction. */
+/** Produces to partition 0 within the producer's transaction. */
 async function produceWithin(
   client: SimulatedClient,
   producer: TestProducer,
@@ -78,7 +78,7 @@ async function reassign(
 const values = async (client: SimulatedClient): Promise<(string | null)[]> =>
   (await readAll(client, 'topic')).map(({ value }) => value);
 
-/** Where the topic is led, and a client there; and a client of another broker, which becomes the leader when told so. */
+/** Returns clients of the current leader and of another broker, and that other broker's ID. */
 async function twoLeaders(cluster: SimulatedCluster) {
   const any = await cluster.connect();
   const from = await leaderOf(cluster, any, 'topic', 0);
@@ -96,7 +96,7 @@ test('what was written before, while and after a partition moves is all at its n
     await createTopic(await cluster.connect(), 'topic');
     const { before, after, target } = await twoLeaders(cluster);
     await produce(before, 'topic', batchOf(['before']));
-    // Sent together: some of them arrive before the move, some after, and each is told what became of it.
+    // Sent concurrently with the reassignment, so some succeed and some get NOT_LEADER_OR_FOLLOWER.
     const during = Array.from({ length: 8 }, (_, i) => produce(before, 'topic', batchOf([`during-${i}`])));
     const [moved, ...answers] = await Promise.all([reassign(after, 'topic', [target]), ...during]);
     assert.equal(moved, 'NONE');

@@ -1,4 +1,4 @@
-// `compression.type` and the limits of sizes, through the whole broker.
+// End-to-end tests of `compression.type` and the size limits.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
@@ -29,7 +29,7 @@ function withTopic(
   });
 }
 
-/** Makes the CRC right again after a change. */
+/** Recomputes the CRC of a modified batch. */
 function resealed(batch: Uint8Array): Uint8Array {
   new DataView(batch.buffer, batch.byteOffset).setInt32(BATCH_CRC_AT, batchComputedCrc(batch, 0));
   return batch;
@@ -105,7 +105,7 @@ test('a batch that does not decompress is INVALID_RECORD, and nothing of it is t
     });
     const counted = buildBatch({ records: [{ timestamp: 1, value: Buffer.from('one') }] });
     damaged.fill(0xff, 70, 80);
-    // A record that says it is longer than the batch.
+    // Make the record's length exceed the batch.
     counted[61] = 0x7e;
     for (const batch of [resealed(damaged), resealed(counted)]) {
       const answer = await produce(client, 'topic', batch);
@@ -116,7 +116,7 @@ test('a batch that does not decompress is INVALID_RECORD, and nothing of it is t
     assert.deepEqual(await readAll(client, 'topic'), []);
   }));
 
-/** A batch of exactly so many bytes. */
+/** Builds a batch of exactly this size. */
 function sized(bytes: number): Uint8Array {
   for (let size = bytes; ; size -= 1) {
     const made = buildBatch({ records: [{ timestamp: 1, value: Buffer.alloc(size, 1) }] });

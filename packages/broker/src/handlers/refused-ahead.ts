@@ -1,13 +1,15 @@
-// Batches of idempotent producers that were refused, while others of the same partition were on their way behind them.
+// When a batch from an idempotent producer fails with a retriable error, fails the batches pipelined after it
+// with the same error.
 //
-//   client --R1 R2 R3--> not the leader yet: R1 refused | now the leader: R2 has a gap before it
-//                                                         Kafka: OUT_OF_ORDER_SEQUENCE_NUMBER        here: what R1 was told
+// Suppose a client sends R1, R2 and R3. The broker rejects R1 because it is not the leader yet, and then
+// becomes the leader. Kafka would reject R2 with OUT_OF_ORDER_SEQUENCE_NUMBER. librdkafka reacts by bumping
+// its epoch for all partitions, which duplicates batches that were stored but not yet acknowledged
+// (librdkafka issue 4953). If the partition does not know the producer yet, R2 would be accepted and R1 lost.
+// Repeating R1's error makes every client resend all three in order.
 //
-// librdkafka answers OUT_OF_ORDER_SEQUENCE_NUMBER with a new epoch for all its partitions, and what others of them have stored without its knowledge is stored
-// once more (its issue 4953). And of a producer that the partition does not know yet R2 would be taken, and R1 never. What R1 was told makes every client send
-// all of them again, in order.
-//
-// Must stay true: only errors that pass are told again; a batch that was sent after the answer of R1 is not held up for long.
+// Invariants:
+// - Only retriable errors are repeated.
+// - A batch sent after the client received R1's error is delayed only briefly.
 import { isRetriable, type ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   RECORD_BATCH_OVERHEAD,
@@ -17,15 +19,18 @@ import {
 } from '@moldau/protocol/records/batch-header.ts';
 import { PRODUCER_WINDOW } from '../partition/producer-state.ts';
 
-/** Long enough for what was on its way, shorter than a client takes to find another leader and to come back. */
+/**
+ * Long enough to cover batches already in flight, and shorter than a client takes to try another leader and
+ * return.
+ */
 const ON_ITS_WAY_MS = 500;
-/** Beyond it the oldest is forgotten: then a client is told what Kafka tells. */
+/** Per connection. Beyond this the oldest entry is evicted, and its partition behaves as in Kafka. */
 const MAX_PARTITIONS = 1000;
-/** Of a topic with a partition's number. No longer one ever exists, and a thousand of them would take megabytes. */
+/** For `topic/partition`. No valid name is longer, and a thousand invalid ones could take megabytes. */
 const MAX_NAME_LENGTH = 300;
 const SEQUENCES = 0x8000_0000;
 
-/** Names a batch of an idempotent producer. */
+/** Identifies a batch from an idempotent producer. */
 export interface SentBatch {
   readonly producerId: number;
   readonly epoch: number;
@@ -35,11 +40,11 @@ export interface SentBatch {
 interface Refused extends SentBatch {
   readonly error: ErrorCode;
   readonly untilMs: number;
-  /** Those that may still be on their way behind it. */
+  /** How many more batches may be in flight after this one. */
   left: number;
 }
 
-/** The first batch in `records`; undefined when it has no sequence, or is no batch. */
+/** Identifies the first batch in `records`. Returns undefined if it is truncated or has no producer ID. */
 export function sentBatch(records: Uint8Array): SentBatch | undefined {
   if (records.length < RECORD_BATCH_OVERHEAD) return undefined;
   const producerId = batchProducerId(records, 0);
@@ -50,7 +55,7 @@ export function sentBatch(records: Uint8Array): SentBatch | undefined {
 export class RefusedAhead {
   readonly #byConnection = new WeakMap<object, Map<string, Refused>>();
 
-  /** `batch`, the first of its kind or behind another, was answered with `error`. */
+  /** Records that `batch` failed with `error`. */
   note(connection: object, partition: string, batch: SentBatch, error: ErrorCode, nowMs: number): void {
     if (!isRetriable(error) || partition.length > MAX_NAME_LENGTH) return;
     let refused = this.#byConnection.get(connection);
@@ -62,7 +67,7 @@ export class RefusedAhead {
     refused.set(partition, { ...batch, error, untilMs: nowMs + ON_ITS_WAY_MS, left: PRODUCER_WINDOW - 1 });
   }
 
-  /** What the batch has to be answered with, because one before it was; undefined: it may go on. */
+  /** Returns the error to repeat for this batch, or undefined if the batch may be appended. */
   reason(connection: object, partition: string, batch: SentBatch, nowMs: number): ErrorCode | undefined {
     const refused = this.#byConnection.get(connection);
     const ahead = refused?.get(partition);
@@ -77,7 +82,7 @@ export class RefusedAhead {
   }
 }
 
-/** Sequences go from 0 to 2^31 - 1 and then to 0 again. */
+/** Sequence numbers wrap from 2^31 - 1 to 0. */
 function isBehind(batch: SentBatch, before: SentBatch): boolean {
   if (batch.producerId !== before.producerId || batch.epoch !== before.epoch) return false;
   const distance = (batch.sequence - before.sequence + SEQUENCES) % SEQUENCES;

@@ -1,4 +1,3 @@
-// SaslAuthenticate: a message of the mechanism that the client has chosen (KIP-152).
 import {
   newSaslAuthenticateResponse,
   saslAuthenticateRequest,

@@ -1,4 +1,5 @@
-// SaslHandshake: the client says by which mechanism it logs in (KIP-43), for the first time or once more (KIP-368).
+// SaslHandshake (KIP-43) and SaslAuthenticate (KIP-152), for both authentication and reauthentication
+// (KIP-368).
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newSaslHandshakeResponse,
@@ -9,7 +10,7 @@ import {
 } from '@moldau/protocol/generated/sasl-handshake.ts';
 import { defineApi } from './services.ts';
 
-/** From this version on the messages of the mechanism come in SaslAuthenticate requests. */
+/** From this version, SASL tokens are wrapped in SaslAuthenticate requests. */
 const FRAMED_VERSION = 1;
 
 export const saslHandshake = defineApi<SaslHandshakeRequest, SaslHandshakeResponse>({

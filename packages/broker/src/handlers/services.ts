@@ -1,5 +1,5 @@
-// What a request handler may use, and what it is told about the request. Handlers are small: the request is decoded already, they call
-// one method of a part below and build the answer.
+// The interface between the dispatcher and the API handlers. A handler receives a decoded request, calls the
+// services and builds the response.
 import type { Codec } from '@moldau/protocol';
 import type { Clock, Random } from '@moldau/runtime';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
@@ -36,92 +36,108 @@ export interface Services {
   readonly metadata: MetadataStore;
   readonly partitions: Partitions;
   readonly logs: LogStore;
-  /** Where the data lies, as shown to administrators. */
+  /** The data directory, as shown to administrators. */
   readonly dataFolder: string;
-  /** False: others may lead by now what this broker believes to lead, and its partitions may go on behind the end that it knows. */
+  /**
+   * Returns false if the broker's lease may have expired. Another broker may then lead its partitions and
+   * have appended to them.
+   */
   readonly holdsLease: () => boolean;
   readonly groups: GroupCoordinator;
   readonly transactions: TransactionCoordinator;
-  /** Share groups: their state, their sessions and what they are at. */
+  /** Share partitions, share sessions and the share coordinator. */
   readonly shares: Shares;
-  /** Asks the coordinators of transactions, wherever they are. */
+  /** Verifies transactions with their coordinators, local or remote. */
   readonly partitionVerifier: PartitionVerifier;
   /** Sends requests to other brokers. */
   readonly peers: Peers;
   readonly fetchSessions: FetchSessionCache;
   readonly waitingFetches: WaitingFetches;
-  /** What clients may do. */
+  /** ACL checks. */
   readonly access: Access;
-  /** Who did what, and who was refused. */
   readonly audit: Audit;
   readonly quotas: ClientQuotas;
   /** Shared by all brokers of the process. */
   readonly mutationQuotas: MutationQuotas;
   /** Shared by all brokers of the process. */
   readonly telemetry: ClientTelemetry;
-  /** Shared by all brokers of the process: a handler that works long asks it for pauses, with `context.connection` as the owner. */
+  /**
+   * Shared by all brokers of the process. A long-running handler yields through it, with `context.connection`
+   * as the owner.
+   */
   readonly turns: Turns;
-  /** Shared by all brokers of the process: for what was compressed by clients. */
+  /** Shared by all brokers of the process. */
   readonly decompression: Decompression;
   readonly logger: Logger;
 }
 
-/** What is learnt of a connection over all its requests: the same object for each of them. */
+/** Per-connection state. All requests of a connection see the same object. */
 export interface ClientConnection {
   /** The client's port. */
   readonly port: number;
-  /** The name of the listener that it came to. */
+  /** The name of the listener that accepted the connection. */
   readonly listener: string;
-  /** Who it is, and how that was found out. */
+  /** The connection's SASL state. */
   readonly login: Login;
-  /** As named in ApiVersions (KIP-511); undefined until then, and for older clients. */
+  /** From ApiVersions (KIP-511). Undefined before that request, and for older clients. */
   software: { readonly name: string; readonly version: string } | undefined;
 }
 
 export interface RequestContext {
   readonly apiVersion: number;
   readonly clientId: string;
-  /** The name of the user who sent it. */
+  /** The user name, without the `User:` prefix. */
   readonly principal: string;
-  /** Of the whole request, without its length. */
+  /** The size of the request, excluding its length prefix. */
   readonly requestBytes: number;
-  /** The client's address, as `/127.0.0.1`, in Kafka's form. */
+  /** The client's address in Kafka's format, such as `/127.0.0.1`. */
   readonly clientHost: string;
   readonly connection: ClientConnection;
-  /** What the request's bytes lie in, if that is used again: whoever keeps views of them holds it. Only produce requests have it. */
+  /** The pooled buffer that holds a Produce request. Code that keeps views of the request must retain it. */
   readonly memory: BatchMemory | undefined;
-  /** The answer tells the client to wait so many ms, and nothing more is taken from it for so long; the longest of several counts. */
+  /**
+   * Sets the response's throttle time and mutes the connection for that long. If called more than once, the
+   * longest time wins.
+   */
   throttle(ms: number): void;
   /**
-   * Counts the time this request has taken up to now, and holds the client back if that is too much; says for how many ms. Called for every
-   * request with an answer; a handler calls it when its answer depends on it.
+   * Records the processing time so far against the request quota, applies the throttle and returns it in ms.
+   * The dispatcher calls this for every request with a response. A handler calls it earlier if its response
+   * depends on the result.
    */
   throttleForWork(): number;
   /**
-   * To be asked before so many bytes are laid out in memory for the answer: how many it may have, which is fewer for a client that reads slowly; a promise
-   * while there is no room. What was reserved before is given back; 0 does only that, before the request waits for something else:
-   * then other long requests may begin, too.
+   * Reserves memory before building a large response. Returns the bytes granted, which are fewer for a slow
+   * client, or a promise if the pool is full. Releases the previous reservation.
+   *
+   * Pass 0 before waiting for something else. That releases the reservation and any large-request permit.
    */
   answerRoom(wanted: number): number | Promise<number>;
-  /** Calls back once when the connection is over; the returned function forgets that. */
+  /** Calls back once when the connection closes. Returns a function that unsubscribes. */
   onClosed(callback: () => void): () => void;
-  /** Calls back once when the answer has left, or will never leave: until then what it refers to must not change. */
+  /**
+   * Calls back once when the response has been sent or dropped. Buffers that the response references must not
+   * change until then.
+   */
   onSent(callback: () => void): void;
 }
 
-/** One API: how it is read and written, and what it does. */
+/** The definition of one API: its codecs, ACL check and handler. */
 export interface Api<Request, Response> {
   readonly request: Codec<Request>;
   readonly response: Codec<Response>;
-  /** What the client may not do of it, where there is an authorizer; without a guard the handler sees to that, or everyone may. */
+  /**
+   * The ACL check, which runs if an authorizer is configured. Without a guard, the handler must do any checks
+   * itself.
+   */
   readonly guard?: Guard<Request, Response>;
-  /** How a request about many things is cut into pieces, which the guard and the handler get one after the other. */
+  /** How to split a large request into chunks. The guard and the handler run once per chunk. */
   readonly pieces?: Pieces | readonly Pieces[];
-  /** Of one that cannot be cut: its answer when a list of it is too long (as-a-whole.ts). */
+  /** For a request that cannot be chunked: builds the error response if one of its arrays is too long. */
   readonly tooLong?: (refusal: Outcome) => Response;
   /**
-   * Answers the request. Undefined (at once or as a promise): the client expects no answer.
-   * A Kafka outcome is in the response; a throw is a defect and ends the connection.
+   * Handles the request. Returns undefined if the client expects no response. Kafka errors belong in the
+   * response. An exception is treated as a bug and closes the connection.
    */
   handle(
     services: Services,
@@ -130,10 +146,10 @@ export interface Api<Request, Response> {
   ): Response | undefined | Promise<Response | undefined>;
 }
 
-/** An Api of whichever types: the dispatcher pairs codec and handler, so the types meet again there. */
+/** An Api with its types erased, as the dispatcher uses it. */
 export type AnyApi = Omit<Api<unknown, unknown>, 'guard' | 'pieces' | 'tooLong'>;
 
-/** Defines an API with its types checked, and forgets them for the table of all APIs. */
+/** Wraps an API's handler with its guard and its chunking or length check, and erases its types. */
 export function defineApi<Request, Response>(api: Api<Request, Response>): AnyApi {
   const { guard, pieces, tooLong } = api;
   const guardedApi: AnyApi = guard === undefined ? api : guarded(api, guard);

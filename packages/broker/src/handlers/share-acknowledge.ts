@@ -1,4 +1,5 @@
-// ShareAcknowledge: a member of a share group says what it did with records, without asking for others; the last of a session gives back what it has (KIP-932).
+// ShareAcknowledge (KIP-932): acknowledges records without fetching more. The final request of a session
+// releases the records that the member still holds.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newNodeEndpoint,

@@ -25,7 +25,7 @@ interface Setting {
   readonly second: ShareMember;
 }
 
-/** One broker, and two members of a group that begins at the start of `jobs`. */
+/** Runs `body` against one broker, with two members of a group that starts at the beginning of `jobs`. */
 function withMembers(
   body: (setting: Setting) => Promise<void>,
   settings: readonly string[] = [],
@@ -71,7 +71,7 @@ test('who waits gets what another gives back, and what he lost by time', () =>
     const waiting = second.take([], { maxWaitMs: 60_000 });
     await first.acknowledge(said('1 1 2'));
     assert.equal(await waiting, 'b x2');
-    // 30 seconds is how long the lock of the first record lasts.
+    // The first record's acquisition lock lasts 30 seconds.
     const before = cluster.now();
     assert.equal(await second.take([], { maxWaitMs: 60_000 }), 'a x2');
     assert.ok(cluster.now() - before > 25_000);

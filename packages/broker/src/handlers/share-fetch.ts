@@ -1,4 +1,4 @@
-// ShareFetch: a member of a share group says what it did with records, and gets others (KIP-932).
+// ShareFetch (KIP-932): acknowledges records and acquires more.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newNodeEndpoint,
@@ -31,7 +31,7 @@ import {
 } from './share/share-session-request.ts';
 import { takeRecords, type TakenRecords } from './share/take-records.ts';
 
-/** `shareAcquireMode`: never more records than were asked for. */
+/** The `shareAcquireMode` that never acquires more than `maxRecords`. */
 const RECORD_LIMIT = 1;
 
 export const shareFetch = defineApi<ShareFetchRequest, ShareFetchResponse>({
@@ -105,7 +105,7 @@ async function take(
   const wantsNone = request.isRenewAck || request.maxRecords <= 0 || request.maxBytes <= 0;
   if (request.shareSessionEpoch === FINAL_EPOCH || wantsNone) return [];
   return takeRecords(services, context, session, {
-    // Whoever has said something wants to hear what became of it.
+    // Do not wait if an acknowledgement failed, so that the client learns of it promptly.
     maxWaitMs: acknowledged.some(({ refusal }) => refusal !== undefined) ? 0 : request.maxWaitMs,
     minBytes: Math.max(1, request.minBytes),
     maxBytes: Math.min(request.maxBytes, services.settings.fetchMaxBytes),
@@ -178,7 +178,7 @@ async function responseOf(
     response.nodeEndpoints.push(newNodeEndpoint({ nodeId: id, host, port, rack }));
   }
   const { quotas, clock } = services;
-  // The records are the member's by now: it gets them, and waits before it asks again.
+  // The records are already acquired, so they are returned even if the client is throttled.
   if (quotas.active && bytes > 0) context.throttle(quotas.fetched(context, bytes, clock.monotonic()));
   return response;
 }

@@ -1,4 +1,3 @@
-// ShareGroupDescribe: the members of share groups and what they read (KIP-932).
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newDescribedGroup,

@@ -1,4 +1,4 @@
-// ShareGroupHeartbeat: a member of a share group joins, lives, is told which partitions to read, and leaves (KIP-932).
+// ShareGroupHeartbeat and ShareGroupDescribe (KIP-932).
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newShareGroupHeartbeatResponse,

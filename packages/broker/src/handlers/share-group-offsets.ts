@@ -1,4 +1,5 @@
-// DescribeShareGroupOffsets, AlterShareGroupOffsets, DeleteShareGroupOffsets: where share groups are, for administrators (KIP-932).
+// DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets (KIP-932), with their ACL
+// checks.
 import {
   alterShareGroupOffsetsRequest,
   alterShareGroupOffsetsResponse,
@@ -31,7 +32,7 @@ import type { Level } from './in-pieces.ts';
 import { isGroupProtocolEnabled } from './group-protocols.ts';
 import { defineApi } from './services.ts';
 
-/** Partitions that are there are asked for one after the other, whatever the size: see `shares-of-broker.ts`. */
+/** Existing partitions are queried sequentially regardless of the chunk size. See `shares-of-broker.ts`. */
 const SIZE = 1000;
 const DISABLED = { errorCode: ErrorCode.UNSUPPORTED_VERSION };
 const TOPIC: Omit<Level, 'answered'> = { asked: 'topics', by: ['topicName'] };

@@ -1,4 +1,5 @@
-// What leaders of partitions and group coordinators ask of the coordinator that keeps the state of share groups (KIP-932): five APIs, between brokers only.
+// The share coordinator's five inter-broker APIs (KIP-932). Partition leaders and group coordinators use them
+// to read and write share group state.
 import {
   deleteShareGroupStateRequest,
   deleteShareGroupStateResponse,
@@ -33,7 +34,7 @@ import { betweenBrokers } from './access/share-guards.ts';
 import type { Pieces } from './in-pieces.ts';
 import { defineApi } from './services.ts';
 
-/** Each partition is a decision, and a record. */
+/** Chunks are small because each partition requires a decision and a record. */
 const pieces: Pieces = {
   levels: [
     { asked: 'topics', answered: 'results', by: ['topicId'] },

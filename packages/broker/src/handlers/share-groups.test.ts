@@ -34,7 +34,7 @@ import { simulate } from '../testing/simulated-cluster.ts';
 const GROUP = 'group';
 const byNumber = (one: number, other: number): number => one - other;
 
-/** `epoch N: PARTITIONS`, without those where nothing is new; or an error. */
+/** Returns `epoch N: PARTITIONS` (without partitions if the assignment is unchanged), or the error name. */
 async function beat(
   client: SimulatedClient,
   memberId: string,
@@ -52,7 +52,7 @@ async function beat(
   return `epoch ${answer.memberEpoch}${assigned === undefined ? '' : `: ${assigned.toSorted(byNumber).join(' ')}`}`;
 }
 
-/** State and members of the group, as an administrator sees them. */
+/** Returns the group's state and members from ShareGroupDescribe. */
 async function describe(client: SimulatedClient): Promise<string> {
   const message = { groupIds: [GROUP], includeAuthorizedOperations: false };
   const answer = await client.request(shareGroupDescribeRequest, shareGroupDescribeResponse, message);
@@ -159,7 +159,7 @@ test('one kind of group does not become another; a share group is listed, moved 
     const deleted = await client.request(deleteGroupsRequest, deleteGroupsResponse, message);
     assert.equal(deleted.results[0]?.errorCode, ErrorCode.NONE);
     assert.equal(await describe(client), 'none');
-    // It begins anew, and where a new group does: at the end.
+    // The deleted group starts again from scratch, at the end of the log.
     assert.equal(await beat(client, 'a', 0), 'epoch 3: 0');
   }));
 

@@ -1,4 +1,3 @@
-// StreamsGroupDescribe: the topology of streams groups, and which tasks their members have (KIP-1071).
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newDescribedGroup,

@@ -1,4 +1,5 @@
-// StreamsGroupHeartbeat: an instance of a Kafka Streams program joins its group, lives, is told its tasks, and leaves (KIP-1071).
+// StreamsGroupHeartbeat and StreamsGroupDescribe (KIP-1071), and StreamsGroupTopologyDescriptionUpdate
+// (KIP-1331), with their ACL checks.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newStreamsGroupHeartbeatResponse,

@@ -1,4 +1,3 @@
-// StreamsGroupTopologyDescriptionUpdate: a member uploads the description of its topology (KIP-1331).
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newStreamsGroupTopologyDescriptionUpdateResponse as newResponse,

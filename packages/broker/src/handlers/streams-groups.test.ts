@@ -1,4 +1,4 @@
-// Streams groups as a program meets them: the broker makes the topics that it needs, if the program may have them made.
+// Tests streams groups through the wire protocol, especially the creation of internal topics.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { errorName } from '@moldau/protocol';
@@ -23,7 +23,7 @@ const GROUP = 'program';
 const CHANGELOG = 'program-counts-changelog';
 const SETTINGS = ['group.streams.initial.rebalance.delay.ms=0', 'group.streams.assignment.interval.ms=0'];
 
-/** `epoch N: TASKS; why there are none`, or an error. */
+/** Returns `epoch N: TASKS; STATUS`, or the error name. */
 async function beat(
   client: SimulatedClient,
   memberEpoch: number,

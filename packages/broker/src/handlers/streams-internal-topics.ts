@@ -1,5 +1,3 @@
-// Topics that a program of Kafka Streams needs and does not make itself: repartition topics and changelogs. They are made with the member's heartbeat, in the
-// member's name: with its rights, and on its quota.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { InternalTopic } from '../coordinator/group/streams/configured-topology.ts';
 import { askedPartitions, createTopics, type TopicToCreate } from '../metadata/create-topics.ts';
@@ -9,7 +7,10 @@ import type { RequestContext, Services } from './services.ts';
 
 const SHOWN = 3;
 
-/** Resolves to why some were not made, for the member to tell its user; undefined: all are there. */
+/**
+ * Creates the repartition and changelog topics of a Kafka Streams application, using the member's ACLs and
+ * quota. Resolves to a status message if some could not be created, else undefined.
+ */
 export async function makeStreamsTopics(
   services: Services,
   context: RequestContext,
@@ -33,7 +34,7 @@ export async function makeStreamsTopics(
     createTopics(image, topics, { settings, random, validateOnly: false, quota }),
   );
   const failed = (answer ?? topics.map(({ name }) => ({ name, ...failure }))).filter(
-    // Another member has asked for them as well.
+    // Another member may have created the topic concurrently.
     ({ errorCode }) => errorCode !== ErrorCode.NONE && errorCode !== ErrorCode.TOPIC_ALREADY_EXISTS,
   );
   if (failed.length === 0) return undefined;

@@ -1,4 +1,3 @@
-// SyncGroup: the leader hands in the assignment, every member gets its part.
 import {
   syncGroupRequest,
   syncGroupResponse,
@@ -16,7 +15,7 @@ export const syncGroup = defineApi<SyncGroupRequest, SyncGroupResponse>({
   guard,
   handle(services, context, request) {
     const answer = services.groups.syncGroup(request, context);
-    // It waits for other members.
+    // Release the response reservation and any large-request permit while waiting for other members.
     void context.answerRoom(0);
     return answer;
   },

@@ -1,4 +1,4 @@
-// What a partition does about transactions, as clients and coordinators see it. The coordinator whom a partition asks is played by the test.
+// Tests how partitions handle transactions. The transaction coordinator is a fake.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode, errorName } from '@moldau/protocol';
@@ -24,13 +24,15 @@ import type { SimulatedClient } from '../testing/simulated-client.ts';
 import { simulate, type ClusterOptions, type SimulatedCluster } from '../testing/simulated-cluster.ts';
 import { consumed } from '../testing/transaction-calls.ts';
 
-/** The first version with which the broker adds partitions to transactions; topics are still named. */
+/**
+ * The first Produce version in which the broker adds partitions to transactions. It still uses topic names.
+ */
 const ADDS = 12;
-/** Before it: the producer has added the partition, and the broker verifies that. */
+/** In this version the producer adds the partition, and the broker only verifies it. */
 const VERIFIES = 11;
 const READ_COMMITTED = 1;
 
-/** The coordinator: what it was asked, and its answers. */
+/** A fake coordinator that records its calls. */
 class Coordinator implements PartitionVerifier {
   readonly asked: string[] = [];
   answer: () => ErrorCode | Promise<ErrorCode> = () => ErrorCode.NONE;
@@ -69,7 +71,7 @@ const part = (
   producerEpoch = 0,
 ): Uint8Array => batchOf(values, { producerId, producerEpoch, baseSequence, transactional: true });
 
-/** Produces to partition 0 and names the error. */
+/** Produces to partition 0 and returns the error name. */
 async function produce(
   client: SimulatedClient,
   records: Uint8Array,

@@ -1,4 +1,5 @@
-// Topics that are deleted while transactions with records in them end: the transactions end all the same, and whoever writes there is answered.
+// Deletes a topic while a transaction that wrote to it is ending. The transaction must complete, and
+// producers must get responses.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
@@ -39,7 +40,7 @@ for (const seed of [1, 2, 3, 4]) {
       const coordinator = await transactionCoordinator(cluster, client, 'x');
       let producer = await initialized(cluster, coordinator, 'x');
       const values: string[] = [];
-      // A group of batches is always under way, and for longer: what is appended waits behind it.
+      // Keep a slow group commit in flight at all times, so that appends queue up.
       await createTopic(client, 'busy');
       cluster.disk.faults.slowDown(20);
       const rounds = { over: false };

@@ -1,4 +1,4 @@
-// Transactions through the whole broker: producers, coordinators, markers and readers, in the simulated world.
+// End-to-end transaction tests on a simulated broker.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { errorName } from '@moldau/protocol';
@@ -21,7 +21,7 @@ import {
 const READ_COMMITTED = 1;
 const SETTINGS = ['transaction.state.log.num.partitions=4'];
 
-/** Produces until the broker takes it: a verification may have to be tried again, as producers do. */
+/** Produces a transactional batch and returns the error name. */
 async function write(
   client: SimulatedClient,
   producer: TestProducer,
@@ -41,7 +41,7 @@ const committed = async (client: SimulatedClient, partition = 0): Promise<string
   return consumed(data);
 };
 
-/** Waits until the last transaction of the id is over. */
+/** Waits until the transaction has left its Prepare state, and returns the new state. */
 async function settled(cluster: SimulatedCluster, coordinator: SimulatedClient, id: string): Promise<string> {
   for (;;) {
     const state = await transactionState(coordinator, id);
@@ -99,7 +99,7 @@ void test('whoever begins anew fences the one before, and what that one left ope
     const coordinator = await transactionCoordinator(cluster, client, 'x');
     const old = await initialized(cluster, coordinator, 'x');
     assert.equal(await write(client, old, ['old']), 'NONE');
-    // Not CONCURRENT_TRANSACTIONS: the request waits until what was open has been aborted.
+    // No CONCURRENT_TRANSACTIONS: the request waits until the open transaction is aborted.
     const { error, producer: next } = await initProducer(coordinator, 'x');
     assert.equal(error, 'NONE');
     assert.equal(next.producerId, old.producerId);

@@ -1,4 +1,3 @@
-// TxnOffsetCommit: how far a group will have read once the producer's transaction is committed.
 import {
   txnOffsetCommitRequest,
   txnOffsetCommitResponse,

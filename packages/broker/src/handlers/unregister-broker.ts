@@ -1,4 +1,3 @@
-// UnregisterBroker (KIP-500): forgets a broker that is gone for good.
 import {
   newUnregisterBrokerResponse,
   unregisterBrokerRequest,

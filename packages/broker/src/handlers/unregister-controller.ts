@@ -1,6 +1,7 @@
-// UnregisterController (Kafka 4.4): removes the registration of a KRaft controller that was shut down for good.
+// UnregisterController (Kafka 4.4) removes the registration of a decommissioned KRaft controller.
 //
-// Moldau has no controller registrations. DescribeQuorum reports one broker as the only voter, so the responses
+// Moldau has no controller registrations. DescribeQuorum reports one broker as the only voter, so the
+// responses
 // are those of a Kafka cluster with one controller. No request succeeds, so there is no change to audit.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {

@@ -1,4 +1,4 @@
-// UpdateFeatures (KIP-584): raises or lowers the finalized levels of features.
+// UpdateFeatures (KIP-584).
 import {
   newUpdatableFeatureResult,
   newUpdateFeaturesResponse,
@@ -15,7 +15,7 @@ import { propose } from './propose.ts';
 import { defineApi } from './services.ts';
 
 const FIRST_WITH_UPGRADE_TYPE = 1;
-/** From here on a success needs no list of results: all succeed or none. */
+/** From this version, a successful response has no per-feature results. */
 const FIRST_WITHOUT_RESULTS = 2;
 
 export const updateFeatures = defineApi<UpdateFeaturesRequest, UpdateFeaturesResponse>({

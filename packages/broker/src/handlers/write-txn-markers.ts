@@ -1,7 +1,9 @@
-// WriteTxnMarkers: a transaction coordinator ends a transaction in the partitions that this broker leads. Answered for each partition once its marker is
-// durable there: until then the coordinator must not count the transaction as complete.
+// WriteTxnMarkers: the transaction coordinator writes commit or abort markers to partitions that this broker
+// leads. The response waits until each marker is durable, because the coordinator then treats the transaction
+// as complete.
 //
-// Markers of `__consumer_offsets` go through the group coordinator, which then makes the offsets of the transaction visible, or drops them.
+// Markers for `__consumer_offsets` go through the group coordinator, which then applies or discards the
+// transaction's offsets.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newWritableTxnMarkerPartitionResult,
@@ -78,7 +80,10 @@ function appendMarker(
   });
 }
 
-/** The transaction coordinator looks for the leader again on NOT_LEADER_OR_FOLLOWER; it does not expect what clients of a coordinator are told. */
+/**
+ * Maps errors to NOT_LEADER_OR_FOLLOWER, on which the transaction coordinator looks up the leader again. It
+ * does not expect group coordinator errors.
+ */
 function leaderless(error: ErrorCode): ErrorCode {
   switch (error) {
     case ErrorCode.LEADER_NOT_AVAILABLE:
@@ -91,7 +96,10 @@ function leaderless(error: ErrorCode): ErrorCode {
   }
 }
 
-/** One result for each producer, as in Kafka, though a request may hold several markers of one. */
+/**
+ * Merges the results into one per producer, as Kafka does. A request can contain several markers for one
+ * producer.
+ */
 function byProducer(results: readonly WritableTxnMarkerResult[]): WritableTxnMarkerResult[] {
   const merged = new Map<number, WritableTxnMarkerResult>();
   for (const result of results) {

@@ -1,8 +1,11 @@
-// One access rule (KIP-11, KIP-290): whom (principal, host) it allows or forbids what (operation) on which resources (type, name, pattern).
+// ACL bindings (KIP-11, KIP-290). A binding allows or denies an operation on a resource pattern for a
+// principal and host.
 //
-// Must stay true: two bindings are the same rule exactly if their keys are equal; a binding in the metadata names no ANY and no UNKNOWN.
+// Invariants:
+// - Two bindings are equal if and only if their keys are equal.
+// - A binding stored in the metadata never contains ANY or UNKNOWN.
 
-/** Kafka's codes of resource types. */
+/** Kafka's resource type codes. */
 export const ResourceType = {
   UNKNOWN: 0,
   ANY: 1,
@@ -14,10 +17,10 @@ export const ResourceType = {
   USER: 7,
 } as const;
 
-/** How a name is meant: as it is, or as the beginning of names. ANY and MATCH occur in filters only. */
+/** How a resource name is matched: literally or as a prefix. ANY and MATCH occur only in filters. */
 export const PatternType = { UNKNOWN: 0, ANY: 1, MATCH: 2, LITERAL: 3, PREFIXED: 4 } as const;
 
-/** Kafka's codes of operations. */
+/** Kafka's ACL operation codes. */
 export const AclOperation = {
   UNKNOWN: 0,
   ANY: 1,
@@ -41,24 +44,24 @@ export const PermissionType = { UNKNOWN: 0, ANY: 1, DENY: 2, ALLOW: 3 } as const
 
 /** The name of the only resource of type CLUSTER. */
 export const CLUSTER_NAME = 'kafka-cluster';
-/** As a literal name: every resource of the type. As a host: every host. */
+/** As a literal resource name, matches every resource of the type. As a host, matches every host. */
 export const WILDCARD = '*';
-/** The principal that stands for everyone. */
+/** Matches every principal. */
 export const EVERYONE = 'User:*';
 
 export interface AclBinding {
   readonly resourceType: number;
   readonly resourceName: string;
   readonly patternType: number;
-  /** `User:name`, or `User:*` for everyone. */
+  /** `User:name`, or `User:*` for all users. */
   readonly principal: string;
-  /** An address, or `*`. */
+  /** An IP address, or `*`. */
   readonly host: string;
   readonly operation: number;
   readonly permissionType: number;
 }
 
-/** The rule as text, the same for equal rules and different for different ones. */
+/** Returns a string that uniquely identifies the binding. */
 export function aclKey(acl: AclBinding): string {
   const { resourceType, resourceName, patternType, principal, host, operation, permissionType } = acl;
   return JSON.stringify([

@@ -1,13 +1,15 @@
-// From one image to the next: the only code that knows what a change does. Proposals and recovery both go through here, so
-// what was decided and what is found after a restart are the same.
+// Applies metadata changes to an image. Both proposals and recovery use this code, so a restart reproduces
+// exactly the state that was committed.
 //
-//   image N --change--> image N+1        image N is untouched and shares with N+1 all that the change did not name
+//   image N --change--> image N+1     N is not modified, and shares everything unchanged with N+1
 //
-// A cluster may have hundreds of thousands of partitions, so what a change costs does not depend on them: large maps are shared (image-map.ts), and a
-// topic's partition list is copied at most once a run of changes, when the first touches it.
+// A cluster may have hundreds of thousands of partitions, so the cost of a change must not depend on their
+// number. Large maps use structural sharing (image-map.ts), and a topic's partition list is copied at most
+// once per batch of changes.
 //
-// Must stay true: a change that cannot follow from the image (an unknown topic, a partition out of order) is a bug of whoever
-// proposed it, or a log that was not written by this code. It stops with an AssertionError and the image stays what it was.
+// Invariant: a change that is inconsistent with the image (an unknown topic, a partition out of order) throws
+// an AssertionError and leaves the image unchanged. It indicates a bug in the proposer, or a log written by
+// other code.
 import assert from 'node:assert/strict';
 import type { ConfigResource, MetadataChange } from './change.ts';
 import { aclKey, type AclBinding } from './acl-binding.ts';
@@ -27,7 +29,9 @@ import { scramKey, type ScramCredential } from './scram-credential.ts';
 import { unifiedName } from './topic-rules.ts';
 import { countPartitions, topicTotals } from './topic-totals.ts';
 
-/** The image before the first change: version 0, no cluster id, nothing in it but the levels of features that a new cluster has. */
+/**
+ * Returns the image before the first change: version 0, no cluster id, and only the default feature levels.
+ */
 export function emptyImage(): MetadataImage {
   return {
     version: 0,
@@ -50,12 +54,15 @@ export function emptyImage(): MetadataImage {
   };
 }
 
-/** The image after one change. @throws AssertionError when the change cannot follow from the image */
+/** Returns the image after one change. @throws AssertionError if the change is inconsistent with the image */
 export function applyChange(image: MetadataImage, change: MetadataChange): MetadataImage {
   return applyChanges(image, [change]);
 }
 
-/** The image after all of the changes, in order. @throws AssertionError at the first that cannot follow; there is no image then */
+/**
+ * Returns the image after all changes, applied in order. @throws AssertionError at the first inconsistent
+ * change
+ */
 export function applyChanges(image: MetadataImage, changes: readonly MetadataChange[]): MetadataImage {
   if (changes.length === 0) {
     return image;
@@ -67,7 +74,7 @@ export function applyChanges(image: MetadataImage, changes: readonly MetadataCha
   return draft.finish();
 }
 
-/** An image in the making. Use it once: `apply` any number of changes, then `finish`. */
+/** Builds the next image. Call `apply` any number of times, then `finish` once. */
 export class ImageDraft {
   #version: number;
   #clusterId: string;
@@ -77,7 +84,7 @@ export class ImageDraft {
   readonly #topics: DraftMap<string, TopicImage>;
   readonly #topicNamesById: DraftMap<string, string>;
   readonly #topicNamesByUnified: DraftMap<string, string>;
-  /** As many as there are brokers. */
+  /** Copied eagerly, because it has only one entry per broker. */
   readonly #partitionsByLeader: Map<number, number>;
   readonly #configs: Record<ConfigResource, DraftMap<string, ConfigOverrides>>;
   readonly #features: DraftMap<string, number>;
@@ -85,7 +92,7 @@ export class ImageDraft {
   readonly #acls: DraftMap<string, AclBinding>;
   readonly #scramCredentials: DraftMap<string, ScramCredential>;
   readonly #delegationTokens: DraftMap<string, DelegationToken>;
-  /** Partition lists copied by this draft: these, and only these, may be changed in place. */
+  /** Partition lists that this draft has copied. Only these may be modified in place. */
   readonly #ownPartitions = new Map<string, PartitionImage[]>();
 
   constructor(image: MetadataImage) {
@@ -192,7 +199,7 @@ export class ImageDraft {
         this.#nextProducerId = change.next;
         break;
       default:
-        // A log written by a later version: better to stop than to go on without what it says.
+        // A later version wrote this log. Stopping is safer than ignoring the change.
         assert.fail(`unknown kind of metadata change: ${String((change as { kind?: unknown }).kind)}`);
     }
     this.#version += 1;
@@ -292,7 +299,7 @@ export class ImageDraft {
     return topic;
   }
 
-  /** The topic's partitions as a list that this draft owns, already part of the next image. */
+  /** Returns the topic's partition list for modification, copying it on first use. */
   #partitionsOf(name: string): PartitionImage[] {
     const own = this.#ownPartitions.get(name);
     if (own !== undefined) {
@@ -306,7 +313,7 @@ export class ImageDraft {
   }
 }
 
-/** A map that is shared until it is first written: from then on it is the next image's. */
+/** A copy-on-write map. It shares the previous image's map until the first write. */
 class DraftMap<Key, Value> {
   #current: ReadonlyMap<Key, Value>;
   #own: ReturnType<typeof nextMap<Key, Value>> | undefined;

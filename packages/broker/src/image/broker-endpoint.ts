@@ -1,4 +1,4 @@
-// Where clients of a listener reach a broker.
+// Resolves the advertised endpoint of a broker for a listener.
 import type { BrokerImage } from './image.ts';
 
 export interface Endpoint {
@@ -6,7 +6,10 @@ export interface Endpoint {
   readonly port: number;
 }
 
-/** Undefined: the broker has no such listener, and to its clients it is as if it were not there. */
+/**
+ * Returns undefined if the broker does not have this listener. Clients of that listener then do not see the
+ * broker.
+ */
 export function endpointOf(broker: BrokerImage, listener: string): Endpoint | undefined {
   return broker.endpoints === undefined ? broker : broker.endpoints[listener];
 }
@@ -16,7 +19,7 @@ export interface ReachedBroker extends Endpoint {
   readonly rack: string | null;
 }
 
-/** Undefined: there is no such broker, or its clients cannot reach it there. */
+/** Returns undefined if the broker does not exist or does not have this listener. */
 export function reachedBroker(
   brokers: ReadonlyMap<number, BrokerImage>,
   id: number,
@@ -29,7 +32,7 @@ export function reachedBroker(
     : { id, rack: broker.rack, host: endpoint.host, port: endpoint.port };
 }
 
-/** The brokers that clients of the listener reach. */
+/** Returns all brokers that have this listener. */
 export function reachedBrokers(brokers: ReadonlyMap<number, BrokerImage>, listener: string): ReachedBroker[] {
   return [...brokers.keys()]
     .map((id) => reachedBroker(brokers, id, listener))

@@ -1,5 +1,5 @@
-// What can happen to the metadata. Each change is validated against the image it will be applied to, made durable, then applied by
-// `applyChange`, the same code that recovery uses. A new kind of change is a new member here and a new case there.
+// The metadata changes. Each change is validated against the current image, made durable, and then applied by
+// `applyChange`, which recovery also uses. To add a kind of change, add a member here and a case there.
 import type { AclBinding } from './acl-binding.ts';
 import type { QuotaEntity } from './client-quota-entity.ts';
 import type { DelegationToken } from './delegation-token.ts';
@@ -9,9 +9,9 @@ import type { ScramCredential } from './scram-credential.ts';
 export type ConfigResource = 'topic' | 'broker' | 'group' | 'client-metrics';
 
 export type MetadataChange =
-  /** The first of all. */
+  /** Always the first change. */
   | { readonly kind: 'cluster-created'; readonly clusterId: string }
-  /** The brokers of this run, all of them: those missing are gone. */
+  /** Replaces the set of live brokers. Brokers that are not listed are removed. */
   | { readonly kind: 'brokers-set'; readonly brokers: readonly BrokerImage[] }
   | {
       readonly kind: 'topic-created';
@@ -33,14 +33,14 @@ export type MetadataChange =
       readonly partition: number;
       readonly state: PartitionImage;
     }
-  /** Sets (text) or removes (null) settings of one resource. */
+  /** Sets (string) or removes (null) configs of one resource. */
   | {
       readonly kind: 'configs-changed';
       readonly resource: ConfigResource;
       readonly name: string;
       readonly configs: Readonly<Record<string, string | null>>;
     }
-  /** Finalizes levels of features by name; 0 takes the feature out. */
+  /** Finalizes feature levels by name. Level 0 removes the feature. */
   | { readonly kind: 'features-changed'; readonly levels: Readonly<Record<string, number>> }
   /** Sets (number) or removes (null) quotas of one entity. */
   | {
@@ -53,13 +53,13 @@ export type MetadataChange =
       readonly added: readonly AclBinding[];
       readonly removed: readonly AclBinding[];
     }
-  /** Sets credentials, and takes away those of these keys. */
+  /** Adds or replaces credentials, and removes those with the given keys. */
   | {
       readonly kind: 'scram-credentials-changed';
       readonly added: readonly ScramCredential[];
       readonly removed: readonly string[];
     }
-  /** Sets tokens, and takes away those of these ids. */
+  /** Adds or replaces tokens, and removes those with the given ids. */
   | {
       readonly kind: 'delegation-tokens-changed';
       readonly added: readonly DelegationToken[];

@@ -1,11 +1,11 @@
-// Whom a quota is for: a user, a client id, both together, or an address. A name of null stands for the default: everyone of that type who
-// has no quota of his own.
+// Client quota entities: a user, a client id, both together, or an IP address. A null name is the default
+// entity, which applies to every entity of that type without its own quota.
 //
-// Must stay true: two descriptions of the same entity have the same key, whatever order their types come in.
+// Invariant: an entity's key does not depend on the order of its types.
 
 export type QuotaEntityType = 'user' | 'client-id' | 'ip';
 
-/** Which types are named, and how; a type that is not named is absent. */
+/** Maps each entity type to a name, or to null for the default. Unused types are absent. */
 export type QuotaEntity = Readonly<Partial<Record<QuotaEntityType, string | null>>>;
 
 const TYPES: readonly QuotaEntityType[] = ['user', 'client-id', 'ip'];
@@ -14,7 +14,7 @@ export function isQuotaEntityType(type: string): type is QuotaEntityType {
   return (TYPES as readonly string[]).includes(type);
 }
 
-/** The entity as text, the same for equal entities and different for different ones. */
+/** Returns a string that uniquely identifies the entity. */
 export function quotaEntityKey(entity: QuotaEntity): string {
   return JSON.stringify(TYPES.flatMap((type) => (entity[type] === undefined ? [] : [[type, entity[type]]])));
 }

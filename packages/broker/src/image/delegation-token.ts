@@ -1,17 +1,19 @@
-// A delegation token (KIP-48): it stands for a user for a while, and whoever has its secret logs in for him.
+// A delegation token (KIP-48). A client that has the token's secret can authenticate as its owner until it
+// expires.
 //
-// Must stay true: the secret is not kept: it follows from the id and a key that is in the settings alone (security/tokens/token-secret.ts).
+// Invariant: the secret is not stored. It is derived from the id and a key that exists only in the broker
+// config (`security/tokens/token-secret.ts`).
 
 export interface DelegationToken {
-  /** 16 random bytes as base64url; no secret. */
+  /** 16 random bytes as base64url. The id is not secret. */
   readonly id: string;
-  /** Names of users: whom it stands for, who has asked for it, and who may renew it, too. */
+  /** User name of the owner. `requester` created the token, and `renewers` may also renew it. */
   readonly owner: string;
   readonly requester: string;
   readonly renewers: readonly string[];
-  /** In ms since 1970, all three. */
+  /** Unix timestamp in ms, like `expiresMs` and `maxMs`. */
   readonly issuedMs: number;
   readonly expiresMs: number;
-  /** No renewal goes beyond. */
+  /** Renewals cannot extend the token beyond this time. */
   readonly maxMs: number;
 }

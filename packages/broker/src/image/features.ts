@@ -1,9 +1,10 @@
-// Features (KIP-584): what all brokers of a cluster have agreed to do, each with a level. A client learns from ApiVersions which levels
-// this broker could do (supported) and which hold now (finalized), and behaves accordingly: with transaction.version 2 a Java producer adds
-// partitions to its transaction by producing to them (KIP-890).
+// Feature levels (KIP-584). ApiVersions reports the levels that this broker supports and the levels that are
+// finalized for the cluster, and clients adapt to them. For example, with transaction.version 2 a Java
+// producer adds partitions to its transaction implicitly by producing to them (KIP-890).
 //
-// All of Kafka 4.4's are here. Two have levels and no effect, since what they bring is always so: every replica may lead without a loss
-// (eligible.leader.replicas.version), and who keeps the metadata is nothing that a quorum's members would have to agree on (kraft.version).
+// All features of Kafka 4.4 are listed. Two have no effect in Moldau:
+// - eligible.leader.replicas.version, because every replica can always lead without data loss.
+// - kraft.version, because there is no controller quorum to reconfigure.
 
 /** `4.3-IV0` and `4.4-IV2`. Moldau has one metadata format, so these levels all behave alike. */
 const METADATA_VERSION_4_3 = 30;
@@ -11,7 +12,7 @@ const METADATA_VERSION_4_4 = 33;
 
 export const METADATA_VERSION = 'metadata.version';
 export const TRANSACTION_VERSION = 'transaction.version';
-/** From level 1 on there are consumer groups of the new protocol (KIP-848). */
+/** Level 1 enables the new consumer group protocol (KIP-848). */
 export const GROUP_VERSION = 'group.version';
 
 /**
@@ -20,13 +21,13 @@ export const GROUP_VERSION = 'group.version';
  */
 export const SHARE_VERSION = 'share.version';
 
-/** From level 1 on there are streams groups (KIP-1071). */
+/** Level 1 enables streams groups (KIP-1071). */
 export const STREAMS_VERSION = 'streams.version';
 
 export const ELIGIBLE_LEADER_REPLICAS_VERSION = 'eligible.leader.replicas.version';
 export const KRAFT_VERSION = 'kraft.version';
 
-/** The levels this broker can do, lowest and highest. */
+/** The range of levels that this broker supports. */
 export interface SupportedFeature {
   readonly minVersion: number;
   readonly maxVersion: number;
@@ -42,7 +43,7 @@ export const SUPPORTED_FEATURES: ReadonlyMap<string, SupportedFeature> = new Map
   [KRAFT_VERSION, { minVersion: 0, maxVersion: 1 }],
 ]);
 
-/** The levels of a new cluster, and of one whose metadata was written before levels were kept. */
+/** The levels of a new cluster, and of one whose metadata predates stored feature levels. */
 export const DEFAULT_FEATURES: ReadonlyMap<string, number> = new Map([
   [METADATA_VERSION, METADATA_VERSION_4_4],
   [TRANSACTION_VERSION, 2],

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { nextMap } from './image-map.ts';
 
-/** Larger than what is copied whole. */
+/** Large enough to be shared instead of copied. */
 const BEFORE = new Map(Array.from({ length: 1200 }, (_, key) => [key, `before ${key}`]));
 
 test('each image has the map that its changes make, and keeps it', () =>

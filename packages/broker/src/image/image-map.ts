@@ -1,23 +1,27 @@
-// A large map of the image. The next image's map shares all but the latest changes with the one before, so that a change costs the same however much
-// there is: a cluster may have hundreds of thousands of topics.
+// A map with structural sharing for large metadata images. Each image's map shares all but the most recent
+// changes with the previous one, so the cost of a change does not grow with the map. A cluster may have
+// hundreds of thousands of topics.
 //
-//   #all     everything up to some image: shared, never changed
-//   #since   what was set or taken away (undefined) since then: copied with each image, and worked into the next #all when it has grown
+//   #base    a snapshot as of some earlier image; shared and never modified
+//   #delta   entries set or deleted (undefined) since then; copied for each image
 //
-// Must stay true: once it is part of an image, a map does not change. Small maps are plain ones, which are cheaper to copy and to read.
+// A delta that has grown too large is merged into a new base. Small maps stay plain Maps, which are cheaper
+// to copy and read.
+//
+// Invariant: a map does not change once it is part of an image.
 
-/** From this size on it is cheaper to share than to copy. */
+/** From this size on, sharing is cheaper than copying. */
 const LARGE = 1000;
-/** Changes that are copied along; about the square root of the largest map, where both prices are lowest. */
+/** About the square root of the largest expected map, which balances the costs of copying and merging. */
 const MOST_CHANGES = 500;
 
-/** A map for the next image, to be changed until that is published. */
+/** Returns a writable successor of `map`. It may be modified until its image is published. */
 export function nextMap<Key, Value>(map: ReadonlyMap<Key, Value>): Map<Key, Value> | ImageMap<Key, Value> {
   if (map instanceof ImageMap) return map.next();
   return map.size < LARGE ? new Map(map) : new ImageMap(map, new Map(), map.size);
 }
 
-/** Values are never undefined. */
+/** Values must not be undefined. */
 class ImageMap<Key, Value> implements ReadonlyMap<Key, Value> {
   readonly #all: ReadonlyMap<Key, Value>;
   readonly #since: Map<Key, Value | undefined>;

@@ -1,6 +1,9 @@
-// The cluster's metadata as an immutable value. Everyone reads the same image; a change makes the next one.
+// The metadata image: the cluster's metadata as an immutable value. All components read the same image, and
+// each change produces the next one.
 //
-// Must stay true: an image never changes once it is published, and `version` grows by one with each change.
+// Invariants:
+// - A published image never changes.
+// - `version` increases by one with each change.
 import type { AclBinding } from './acl-binding.ts';
 import type { QuotaEntity } from './client-quota-entity.ts';
 import type { DelegationToken } from './delegation-token.ts';
@@ -8,18 +11,23 @@ import type { ScramCredential } from './scram-credential.ts';
 
 export interface BrokerImage {
   readonly id: number;
-  /** As advertised to clients. */
+  /** The advertised host. */
   readonly host: string;
   readonly port: number;
   readonly rack: string | null;
-  /** By the name of the listener, where a broker has several or one of another name than PLAINTEXT; `host` and `port` are those of the first. */
+  /**
+   * Endpoints by listener name. Set if the broker has several listeners or one not named PLAINTEXT. `host`
+   * and `port` are those of the first listener.
+   */
   readonly endpoints?: Readonly<Record<string, { readonly host: string; readonly port: number }>>;
 }
 
 export interface PartitionImage {
-  /** The broker that leads; -1 when none can. */
+  /** The leader's broker id, or -1 if there is none. */
   readonly leader: number;
-  /** Grows with each change of leader; one epoch everywhere (batches, Metadata, Fetch, OffsetForLeaderEpoch). */
+  /**
+   * Increases with each leader change. Batches, Metadata, Fetch and OffsetForLeaderEpoch all use this epoch.
+   */
   readonly leaderEpoch: number;
   readonly replicas: readonly number[];
   readonly isr: readonly number[];
@@ -27,17 +35,17 @@ export interface PartitionImage {
 
 export interface TopicImage {
   readonly name: string;
-  /** 16 bytes as base64url; never used again for another topic. */
+  /** 16 bytes as base64url. Never reused for another topic. */
   readonly id: string;
-  /** A topic of the broker's own (`__consumer_offsets`, ...). */
+  /** True for internal topics such as `__consumer_offsets`. */
   readonly internal: boolean;
   readonly partitions: readonly PartitionImage[];
 }
 
-/** Settings set for one resource, by name, as text: only what was set, no defaults. */
+/** The dynamic configs of one resource, by name. Defaults are not included. */
 export type ConfigOverrides = ReadonlyMap<string, string>;
 
-/** The quotas of one entity, by their keys (`producer_byte_rate`, ...). */
+/** The quotas of one entity, keyed by quota name (`producer_byte_rate`, ...). */
 export interface EntityQuotas {
   readonly entity: QuotaEntity;
   readonly values: ReadonlyMap<string, number>;
@@ -50,28 +58,31 @@ export interface MetadataImage {
   readonly brokers: ReadonlyMap<number, BrokerImage>;
   readonly topics: ReadonlyMap<string, TopicImage>;
   readonly topicNamesById: ReadonlyMap<string, string>;
-  /** Names of topics that others could collide with, by their unified names (topic-rules.ts). */
+  /** Maps a unified name to its topic, for detecting name collisions (see `unifiedName`). */
   readonly topicNamesByUnified: ReadonlyMap<string, string>;
-  /** How many partitions have the broker as their preferred leader. */
+  /** Number of partitions per preferred leader. */
   readonly partitionsByLeader: ReadonlyMap<number, number>;
   readonly topicConfigs: ReadonlyMap<string, ConfigOverrides>;
-  /** By broker id as text; '' holds the cluster-wide default (KIP-226). */
+  /** Keyed by broker id. The key '' holds the cluster-wide default (KIP-226). */
   readonly brokerConfigs: ReadonlyMap<string, ConfigOverrides>;
   readonly groupConfigs: ReadonlyMap<string, ConfigOverrides>;
-  /** What clients are asked to push of their metrics (KIP-714), by the name of the subscription. */
+  /** Client metrics subscriptions (KIP-714), keyed by subscription name. */
   readonly clientMetricsConfigs: ReadonlyMap<string, ConfigOverrides>;
-  /** The finalized level of each feature (KIP-584), see features.ts. A feature of level 0 is not in it. */
+  /** The finalized level of each feature (KIP-584). Features at level 0 are absent. */
   readonly features: ReadonlyMap<string, number>;
-  /** By the key of the entity (client-quota-entity.ts). An entity without quotas is not in it. */
+  /** Keyed by `quotaEntityKey`. Entities without quotas are absent. */
   readonly clientQuotas: ReadonlyMap<string, EntityQuotas>;
-  /** Access rules by their key (acl-binding.ts). */
+  /** Keyed by `aclKey`. */
   readonly acls: ReadonlyMap<string, AclBinding>;
-  /** By their key (scram-credential.ts). */
+  /** Keyed by `scramKey`. */
   readonly scramCredentials: ReadonlyMap<string, ScramCredential>;
-  /** By their ids; some may have expired. */
+  /** Keyed by token id. May include expired tokens. */
   readonly delegationTokens: ReadonlyMap<string, DelegationToken>;
-  /** How often a process has taken the metadata over, this one included: the epoch of its leader (DescribeQuorum). */
+  /**
+   * The number of times that the set of brokers has been replaced. DescribeQuorum reports it as the leader
+   * epoch.
+   */
   readonly runs: number;
-  /** The first producer id that no broker has been given yet. */
+  /** The first producer id that has not been allocated to a broker. */
   readonly nextProducerId: number;
 }

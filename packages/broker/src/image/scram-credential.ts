@@ -1,15 +1,17 @@
-// What is kept of a user's password for SCRAM (RFC 5802): enough to check a proof of it, not enough to make one.
+// Credentials stored in the metadata: SCRAM credentials and delegation tokens.
 //
-// Must stay true: the password itself and the salted password are never kept.
+// A stored SCRAM credential (RFC 5802) is sufficient to verify a client's proof, but not to create one.
+//
+// Invariant: neither the password nor the salted password is stored.
 
-/** Kafka's codes of mechanisms. */
+/** Kafka's SCRAM mechanism codes. */
 export const ScramMechanism = { SCRAM_SHA_256: 1, SCRAM_SHA_512: 2 } as const;
 
 export interface ScramCredential {
   readonly user: string;
   readonly mechanism: number;
   readonly iterations: number;
-  /** These three as base64. */
+  /** Base64, like `storedKey` and `serverKey`. */
   readonly salt: string;
   readonly storedKey: string;
   readonly serverKey: string;
@@ -20,5 +22,5 @@ export interface ScramCredential {
   readonly createdVersion?: number | undefined;
 }
 
-/** A user has at most one credential of each mechanism. */
+/** A user has at most one credential per mechanism. */
 export const scramKey = (user: string, mechanism: number): string => `${mechanism} ${user}`;

@@ -1,10 +1,10 @@
-// What a topic may be called. Kafka's rules, because a name that one takes the other must take too: names are used in file names,
-// and `.` and `_` become the same character in metric names.
+// Validates topic names with Kafka's rules, so that both accept the same names. Names are used in file names,
+// and `.` and `_` collide in metric names.
 
 const MAX_NAME_LENGTH = 249;
 const LEGAL_NAME = /^[a-zA-Z0-9._-]+$/;
 
-/** Why no topic can have the name; undefined when one can. */
+/** Returns Kafka's error message if the name is invalid, otherwise undefined. */
 export function topicNameProblem(name: string): string | undefined {
   if (name === '') {
     return 'Topic name is invalid: the empty string is not allowed';
@@ -21,7 +21,9 @@ export function topicNameProblem(name: string): string | undefined {
   return undefined;
 }
 
-/** A topic other than `name` itself that differs from it only in `.` and `_`; undefined when there is none. */
+/**
+ * Returns another topic whose name differs from `name` only in `.` and `_`, or undefined if there is none.
+ */
 export function collidingTopic(name: string, topics: Iterable<string>): string | undefined {
   const unified = unifiedName(name);
   if (unified === undefined) {
@@ -35,7 +37,10 @@ export function collidingTopic(name: string, topics: Iterable<string>): string |
   return undefined;
 }
 
-/** What a topic is called in the names of metrics, if that could be another topic's name too: topics that have it in common collide. */
+/**
+ * Returns the name with `.` replaced by `_`, as in metric names. Topics with the same unified name collide.
+ * Returns undefined if the name has neither character.
+ */
 export function unifiedName(name: string): string | undefined {
   return /[._]/.test(name) ? name.replaceAll('.', '_') : undefined;
 }

@@ -1,4 +1,5 @@
-// What follows from all topics together, kept with the image so that a new topic or partition need not go through them.
+// Indexes derived from all topics. The image stores them so that creating a topic or partition does not scan
+// every topic.
 import type { MetadataImage, PartitionImage, TopicImage } from './image.ts';
 import { unifiedName } from './topic-rules.ts';
 
@@ -15,7 +16,9 @@ export function topicTotals(topics: Iterable<TopicImage>): TopicTotals {
   return { partitionsByLeader, topicNamesByUnified };
 }
 
-/** @param times 1: they are there now; -1: they are there no more */
+/**
+ * Updates the partition counts per preferred leader. @param delta 1 for added partitions, -1 for removed ones
+ */
 export function countPartitions(
   byLeader: Map<number, number>,
   partitions: readonly PartitionImage[],

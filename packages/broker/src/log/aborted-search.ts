@@ -1,12 +1,14 @@
-// Which aborted transactions matter to a reader of some offsets: those that have records there. Entries are looked at in the order of their markers.
+// Finds the aborted transactions that overlap an offset range.
 import type { AbortedTransaction } from './aborted-transaction.ts';
 
-/** Collects what a reader has to know, in the order of markers. */
+/**
+ * Collects the aborted transactions that have records in the range. Entries must be visited in marker order.
+ */
 export class AbortedSearch {
   readonly found: AbortedTransaction[] = [];
   readonly fromOffset: number;
   readonly #upToOffset: number;
-  /** No marker further on ends a transaction that began early enough. */
+  /** True once no later marker can belong to a transaction that overlaps the range. */
   complete = false;
 
   constructor(fromOffset: number, upToOffset: number) {
@@ -14,14 +16,14 @@ export class AbortedSearch {
     this.#upToOffset = upToOffset;
   }
 
-  /** Returns false when it has been the last that can matter. */
+  /** Returns false if the search is complete after this entry. */
   visit(entry: AbortedTransaction): boolean {
     if (entry.firstOffset < this.#upToOffset) this.found.push(entry);
     this.complete = entry.lastStableOffset >= this.#upToOffset;
     return !this.complete;
   }
 
-  /** Goes through entries that lie in the order of their markers, from the first that can matter on. */
+  /** Visits the relevant entries of an array that is sorted by marker offset. */
   through(entries: readonly AbortedTransaction[]): void {
     let low = 0;
     let high = entries.length;

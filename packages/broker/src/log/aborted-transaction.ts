@@ -1,11 +1,14 @@
-// A transaction that was aborted, as the log remembers it for read_committed consumers (one entry of `.txnindex`).
+// Aborted transactions, which the log tracks for read_committed consumers.
 
-/** Its records lie from `firstOffset` to before the marker, among those of others. */
+/**
+ * One `.txnindex` entry. The transaction's records are in [firstOffset, lastOffset), interleaved with other
+ * records.
+ */
 export interface AbortedTransaction {
   readonly producerId: number;
   readonly firstOffset: number;
-  /** The offset of its marker. */
+  /** The offset of the abort marker. */
   readonly lastOffset: number;
-  /** The last stable offset just after it ended. */
+  /** The last stable offset immediately after the abort. */
   readonly lastStableOffset: number;
 }

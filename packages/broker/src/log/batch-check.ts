@@ -1,4 +1,4 @@
-// Whether stored bytes are the batch that was written: structure first, then the CRC.
+// Helpers that validate and inspect stored record batches.
 import {
   BATCH_MAGIC,
   LOG_OVERHEAD,
@@ -13,7 +13,10 @@ import {
   batchSizeInBytes,
 } from '@moldau/protocol/records/batch-header.ts';
 
-/** The size of the batch at `at` if its header can be one and it begins at `minOffset` or later; undefined otherwise. */
+/**
+ * Returns the size of the batch at `at`, or undefined if its header is invalid or its base offset is below
+ * `minOffset`.
+ */
 export function plausibleBatchSize(bytes: Uint8Array, at: number, minOffset: number): number | undefined {
   if (at + RECORD_BATCH_OVERHEAD > bytes.length) {
     return undefined;
@@ -32,12 +35,15 @@ export function plausibleBatchSize(bytes: Uint8Array, at: number, minOffset: num
   return size;
 }
 
-/** True when the CRC of the batch at `at`, which lies whole in `bytes`, is right. */
+/** Verifies the CRC of the batch at `at`. `bytes` must contain the entire batch. */
 export function hasGoodCrc(bytes: Uint8Array, at: number): boolean {
   return batchCrc(bytes, at) === batchComputedCrc(bytes, at);
 }
 
-/** The largest timestamp of the records in the batch at `at`: -1 for one that compaction has emptied, though its header keeps the old one. */
+/**
+ * Returns the largest record timestamp in the batch at `at`. Returns -1 if compaction has emptied the batch,
+ * even though the header keeps the old timestamp.
+ */
 export function recordsMaxTimestamp(bytes: Uint8Array, at: number): number {
   return batchRecordCount(bytes, at) === 0 ? -1 : batchMaxTimestamp(bytes, at);
 }

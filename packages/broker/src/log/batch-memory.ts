@@ -1,16 +1,20 @@
-// Memory that batches lie in and that is used again when nobody needs it any more. Fresh memory for every request is what costs a busy broker most
-// (the kernel clears each page before its first use), and the garbage collector gives it back late.
+// A reference-counted buffer that holds record batches and returns to its pool after the last release.
 //
-//   request arrives ---> 1 holder: the request       answered ------> released
-//   batch appended  ---> + the log, for its tail      left the tail -> released        no holder left: used again
-//   batch read      ---> + the reader                 answer sent ---> released
+// Allocating a buffer per request is the largest cost on a busy broker. The kernel zeroes every new page, and
+// the garbage collector frees the memory late.
 //
-// Must stay true: whoever keeps or hands on a view of the memory holds it; a holder lets go once, after its last look. Forgetting to
-// let go is harmless (the memory then goes the way of all garbage); letting go too early corrupts data.
+//   request received -> +1 (request)      response sent     -> -1
+//   batch appended   -> +1 (log tail)     evicted from tail -> -1      at 0: back to the pool
+//   batch read       -> +1 (reader)       response sent     -> -1
+//
+// Invariants:
+// - Code that stores or passes on a view of the buffer holds a reference.
+// - Each reference is released once, after its last use. A missed release is harmless, because the buffer is
+//   garbage collected. An early release corrupts data.
 
 export interface BatchMemory {
-  /** One more holder. Only called by someone who holds it, or has it from a holder. */
+  /** Adds a reference. The reference count must be above zero. */
   retain(): void;
-  /** One holder less; the bytes must not be looked at afterwards. */
+  /** Drops a reference. The caller must not access the bytes afterwards. */
   release(): void;
 }

@@ -1,4 +1,3 @@
-// The walk over a file's batches: each once, whole, and the reason where they end.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';

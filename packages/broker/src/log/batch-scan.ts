@@ -1,19 +1,22 @@
-// Walks over the batches of a file and checks each of them whole: for those who read a log that another program wrote.
+// Scans a file of record batches and fully validates each batch. Used to read logs that another program
+// wrote.
 //
 //   [batch][batch][batch]...garbage
-//                        ^ the walk ends here and says why
+//                        ^ the scan stops here and reports why
 //
-// Must stay true: total over any bytes; memory is bounded by one block, or by the largest batch that is really there.
+// Invariants:
+// - Any file content is handled without throwing.
+// - Memory use is limited to one block, or to the largest batch that the file actually contains.
 import { crc32 } from 'node:zlib';
 import type { DiskFile } from '@moldau/runtime';
 import { RECORD_BATCH_OVERHEAD, batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
 import { checkBatch, type BatchFailure } from '@moldau/protocol/records/check-batch.ts';
 
 const BLOCK_BYTES = 1024 * 1024;
-/** A batch that claims more is taken for damage: no broker takes one like that. */
+/** No broker accepts a batch this large, so a larger length field indicates corruption. */
 const MAX_BATCH_BYTES = 512 * 1024 * 1024;
 
-/** Gets one valid batch; `bytes` is used again afterwards. Returning false ends the walk behind the batch. */
+/** Receives one valid batch. `bytes` is reused after the call. Return false to stop after this batch. */
 export type BatchVisitor = (
   bytes: Uint8Array,
   at: number,
@@ -22,13 +25,18 @@ export type BatchVisitor = (
 ) => boolean | void | Promise<boolean | void>;
 
 export interface EndOfScan {
-  /** Behind the last valid batch. */
+  /** The file position after the last valid batch. */
   readonly position: number;
-  /** Why no batch is there; undefined at the end of the file, or where the visitor ended it. */
+  /**
+   * Why the bytes at `position` are invalid. Undefined if the scan reached the end or the visitor stopped it.
+   */
   readonly problem: BatchFailure | undefined;
 }
 
-/** Visits the batches from `from` to before `to`. @throws DiskError, and whatever the visitor throws */
+/**
+ * Visits the batches in the byte range [from, to). Errors from the visitor propagate.
+ * @throws DiskError
+ */
 export async function scanBatches(
   file: DiskFile,
   visit: BatchVisitor,
@@ -75,7 +83,10 @@ export async function scanBatches(
 const OLD_CRC_AT = 12;
 const OLD_MAGIC_AT = 16;
 
-/** Whether these bytes begin with a message of format v0 or v1. Zeros, which a power cut leaves behind, look like one but for the checksum. */
+/**
+ * Returns true if `bytes` starts with a v0 or v1 message. Only the checksum distinguishes such a message from
+ * the zeros left by a power failure.
+ */
 function isOldMessage(bytes: Uint8Array): boolean {
   const size = batchSizeInBytes(bytes, 0);
   if (size <= OLD_MAGIC_AT || size > bytes.length) return false;
@@ -83,7 +94,7 @@ function isOldMessage(bytes: Uint8Array): boolean {
   return stored === crc32(bytes.subarray(OLD_MAGIC_AT, size));
 }
 
-/** What a failure means, for people. */
+/** Returns a human-readable description of the failure. */
 export function failureText(failure: BatchFailure): string {
   return FAILURES[failure] ?? `there is no valid batch (${failure})`;
 }

@@ -1,4 +1,5 @@
-// Batches without records, in the place of offsets that are lost, or that compaction took. Every consumer passes them, and logs stay without gaps.
+// Empty batches fill offset ranges that were lost or compacted away, so that the log has no gaps. Consumers
+// skip them.
 import {
   NO_PRODUCER_EPOCH,
   NO_PRODUCER_ID,
@@ -11,10 +12,10 @@ import {
 } from '@moldau/protocol/records/batch-header.ts';
 import type { AppendedBatch } from './partition-log.ts';
 
-/** What fits into a batch. */
+/** The largest number of offsets that one batch can span. */
 const MAX_OFFSETS = 0x7fffffff;
 
-/** From offset `from` to before `to`. */
+/** Yields empty batches that cover the offsets [from, to). */
 export function* emptyBatches(from: number, to: number, leaderEpoch: number): Generator<AppendedBatch> {
   for (let baseOffset = from; baseOffset < to; baseOffset += MAX_OFFSETS) {
     const lastOffsetDelta = Math.min(to - baseOffset, MAX_OFFSETS) - 1;
@@ -37,7 +38,10 @@ export function* emptyBatches(from: number, to: number, leaderEpoch: number): Ge
   }
 }
 
-/** Compaction leaves batches without records too, to remember a producer: those are none of these. */
+/**
+ * Returns true for a filler batch. Returns false for the empty batches that compaction keeps to preserve
+ * producer state.
+ */
 export function isEmptyBatch(bytes: Uint8Array, at: number): boolean {
   return batchRecordCount(bytes, at) === 0 && batchProducerId(bytes, at) === NO_PRODUCER_ID;
 }

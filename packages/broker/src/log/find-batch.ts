@@ -1,14 +1,17 @@
-// Where a file of batches goes on behind damage.
+// Resynchronizes a scan after a corrupt region.
 import type { DiskFile } from '@moldau/runtime';
 import { RECORD_BATCH_OVERHEAD, batchBaseOffset } from '@moldau/protocol/records/batch-header.ts';
 import { checkBatchHeader } from '@moldau/protocol/records/check-batch.ts';
 import { scanBatches } from './batch-scan.ts';
 
-/** How far behind damage the next batch is looked for. */
+/** How far to search for the next valid batch. */
 const RESYNC_BYTES = 64 * 1024 * 1024;
 const BLOCK_BYTES = 1024 * 1024;
 
-/** The position of the next whole batch, from `from` on; undefined when there is none within `RESYNC_BYTES`. */
+/**
+ * Returns the position of the first valid batch at or after `from`, or undefined if there is none within
+ * `RESYNC_BYTES`.
+ */
 export async function findBatch(
   file: DiskFile,
   from: number,
@@ -34,7 +37,7 @@ export async function findBatch(
   return undefined;
 }
 
-/** A batch that goes on behind the block: its header is all that can be judged. */
+/** Returns true if the header describes a plausible batch that extends past the end of the block. */
 function mayBeLonger(block: Uint8Array, at: number, blockAt: number, size: number): boolean {
   const length = 12 + new DataView(block.buffer, block.byteOffset + at).getInt32(8);
   return (

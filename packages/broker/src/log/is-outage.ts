@@ -1,8 +1,8 @@
-// Tells a log that cannot be read now from one that cannot be read: a database or an object store that is away comes back, and whoever gave up meanwhile
-// would not.
+// Distinguishes transient storage errors from permanent ones. Callers should retry during a database or
+// object storage outage.
 import { LogError } from './partition-log.ts';
 
-/** What DatabaseError and ObjectStoreError call it when asking again helps. */
+/** The retriable codes of DatabaseError and ObjectStoreError. */
 const PASSING: ReadonlySet<unknown> = new Set(['UNAVAILABLE', 'UNKNOWN', 'CONFLICT']);
 
 export function isOutage(error: unknown): boolean {

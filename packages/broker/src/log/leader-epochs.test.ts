@@ -1,4 +1,3 @@
-// KIP-101: where an epoch ends.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 

@@ -1,11 +1,12 @@
-// The leader epochs of one log and the offset at which each began, in memory and as Kafka's `leader-epoch-checkpoint`.
+// The leader epoch cache of one log: the start offset of each epoch. Encoded in the format of Kafka's
+// `leader-epoch-checkpoint` file.
 //
 //   0                     version
 //   2                     number of entries
 //   3 0                   epoch, start offset
 //   7 1500
 //
-// Must stay true: epochs and start offsets both grow (a start offset may repeat only when an epoch wrote nothing, which is not kept).
+// Invariants: epochs and start offsets both increase. An epoch without records has no entry.
 export interface EpochEntry {
   readonly epoch: number;
   readonly startOffset: number;
@@ -13,7 +14,7 @@ export interface EpochEntry {
 
 export class LeaderEpochs {
   #entries: EpochEntry[];
-  /** The file has not all of this. */
+  /** True if there are changes that have not been written to the file. */
   changed = false;
 
   constructor(entries: readonly EpochEntry[] = []) {
@@ -28,7 +29,7 @@ export class LeaderEpochs {
     return this.#entries.at(-1)?.epoch;
   }
 
-  /** A batch of `epoch` was appended at `offset`. True when that began an epoch. */
+  /** Records that a batch of `epoch` was appended at `offset`. Returns true if this starts a new epoch. */
   assign(epoch: number, offset: number): boolean {
     const last = this.#entries.at(-1);
     if (epoch < 0 || (last !== undefined && last.epoch >= epoch)) return false;
@@ -37,13 +38,13 @@ export class LeaderEpochs {
     return true;
   }
 
-  /** The log ends at `offset` again: epochs that began there or later are forgotten. */
+  /** Removes the epochs that start at or after `offset`. */
   truncateFromEnd(offset: number): void {
     this.#entries = this.#entries.filter((entry) => entry.startOffset < offset);
     this.changed = true;
   }
 
-  /** The log begins at `offset` now: the epoch at that offset begins there, those before are forgotten. */
+  /** Moves the start of the epoch that contains `offset` to `offset`, and removes earlier epochs. */
   truncateFromStart(offset: number): void {
     const before = this.#entries.filter((entry) => entry.startOffset <= offset);
     const current = before.at(-1);
@@ -52,14 +53,17 @@ export class LeaderEpochs {
     this.changed = true;
   }
 
-  /** KIP-101: where `epoch`, or the largest known epoch below it, ends. `logEnd` ends the latest one. */
+  /**
+   * Returns the end offset of the largest known epoch at or below `epoch` (KIP-101). The latest epoch ends at
+   * `logEnd`.
+   */
   endOffsetOf(epoch: number, logEnd: number): { epoch: number; endOffset: number } | undefined {
     const latest = this.latest;
     if (epoch < 0 || latest === undefined || epoch > latest) return undefined;
     if (epoch === latest) return { epoch, endOffset: logEnd };
     const higher = this.#entries.findIndex((entry) => entry.epoch > epoch);
     const endOffset = this.#entries[higher]!.startOffset;
-    // Below the first known epoch: it ended where that one began.
+    // An epoch older than the first known epoch ends where the first known epoch starts.
     return { epoch: higher === 0 ? epoch : this.#entries[higher - 1]!.epoch, endOffset };
   }
 

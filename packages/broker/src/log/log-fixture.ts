@@ -1,4 +1,4 @@
-// For tests of both engines: partitions whose observers write down what they are told, and batches.
+// Test helpers for both storage engines: a recording observer and batch builders.
 import {
   batchBaseOffset,
   batchLastOffset,
@@ -38,10 +38,10 @@ export const TEST_CONFIG: LogConfig = {
   minCleanableDirtyRatio: 0.5,
 };
 
-/** An observer that writes everything down as text. */
+/** Records every callback as a string. */
 export class Witness implements LogObserver {
   readonly events: string[] = [];
-  /** What `takeSnapshot` gives. */
+  /** The value that `takeSnapshot` returns. */
   snapshot: Uint8Array | undefined;
   durable(endOffset: number): void {
     this.events.push(`durable ${endOffset}`);
@@ -52,7 +52,7 @@ export class Witness implements LogObserver {
   startMoved(startOffset: number): void {
     this.events.push(`start ${startOffset}`);
   }
-  /** What `stableEndOffset` gives: no transaction is open. */
+  /** The value that `stableEndOffset` returns. The default means that no transaction is open. */
   stableEnd = Infinity;
   readonly lastOfProducers = new Map<number, LastOfProducer>();
   stableEndOffset(): number {
@@ -74,7 +74,7 @@ export class Witness implements LogObserver {
   replay(bytes: Uint8Array, at: number): void {
     this.events.push(`replay ${Buffer.from(bytes.buffer, bytes.byteOffset).readBigInt64BE(at)}`);
   }
-  /** What was written down since the last call. */
+  /** Returns the events recorded since the last call. */
   take(): string[] {
     return this.events.splice(0);
   }
@@ -88,7 +88,7 @@ export interface BatchShape {
   readonly fill?: number;
 }
 
-/** A batch with a right header and CRC; its records are `size` bytes of nothing in particular. */
+/** Builds a batch of `size` bytes with a valid header and CRC. The record bytes are filler. */
 export function batchAt(baseOffset: number, shape: BatchShape = {}): AppendedBatch {
   const { records = 1, size = 200, timestamp = 1000 + baseOffset, epoch = 0, fill = baseOffset } = shape;
   const bytes = new Uint8Array(size).fill(fill & 0xff);
@@ -114,19 +114,18 @@ export function batchAt(baseOffset: number, shape: BatchShape = {}): AppendedBat
   };
 }
 
-/** Appends `count` batches of one record, each by itself. */
+/** Appends `count` batches, with one `append` call each. */
 export function appendMany(log: PartitionLog, count: number, shape: BatchShape = {}): void {
   for (let i = 0; i < count; i++) log.append([batchAt(log.endOffset, shape)]);
 }
 
-/** Base offsets of the batches in a slice. */
 export function basesOf(slice: LogSlice): number[] {
   return slice.buffers.flatMap((bytes) =>
     Array.from(batchPositions(bytes), (at) => batchBaseOffset(bytes, at)),
   );
 }
 
-/** The offset behind the last batch of a slice. */
+/** Returns the offset after the last batch of the slice. */
 function findEnd(slice: LogSlice): number {
   let end = 0;
   for (const buffer of slice.buffers) {
@@ -136,12 +135,12 @@ function findEnd(slice: LogSlice): number {
   return end;
 }
 
-/** Lets simulated time pass until the work is done. */
+/** Advances simulated time until the promise settles. */
 interface Runs {
   run<T>(work: Promise<T>): Promise<T>;
 }
 
-/** Everything from `from` on. */
+/** Reads from `from` to the end of the log and returns the base offsets of the batches. */
 export async function readAll(world: Runs, log: PartitionLog, from = log.startOffset): Promise<number[]> {
   const bases: number[] = [];
   for (let offset = from; offset < log.durableEndOffset;) {

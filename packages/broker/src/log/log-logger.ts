@@ -1,4 +1,4 @@
-// Where a log tells what people should know: the part of the broker's logger that it needs.
+// The subset of the broker's logger that the storage layer uses.
 
 export interface LogLogger {
   info?(details: Readonly<Record<string, unknown>>, message: string): void;

@@ -1,4 +1,4 @@
-// A transaction marker as a control batch in the log has it.
+// Reads transaction markers from control batches.
 import { CompressionError } from '@moldau/protocol/compression/codec.ts';
 import { batchProducerEpoch, batchProducerId } from '@moldau/protocol/records/batch-header.ts';
 import { readEndTransactionMarker } from '@moldau/protocol/records/control-record.ts';
@@ -13,8 +13,8 @@ export interface LoggedMarker {
 }
 
 /**
- * The marker in the control batch at `at`; undefined when it holds none: compaction has taken the record out once nothing of the transaction was left, or
- * it is a control record of another kind.
+ * Returns the marker in the control batch at `at`. Returns undefined if compaction has removed the marker
+ * record, or if the batch holds another type of control record.
  */
 export function loggedMarker(bytes: Uint8Array, at: number): LoggedMarker | undefined {
   try {
@@ -29,7 +29,8 @@ export function loggedMarker(bytes: Uint8Array, at: number): LoggedMarker | unde
       committed: marker.type === 'commit',
     };
   } catch (error) {
-    // Whole, by its checksum, and yet no marker: the transaction stays open, so that nothing of it is taken for committed.
+    // The checksum is valid but the marker is unreadable. Leave the transaction open, so that its records are
+    // never treated as committed.
     if (!(error instanceof RecordError || error instanceof CompressionError)) throw error;
     return undefined;
   }

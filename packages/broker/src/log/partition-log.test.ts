@@ -1,4 +1,4 @@
-// What holds in both engines, wherever the batches lie and whatever was read before.
+// Tests of the PartitionLog contract, run against both engines.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';

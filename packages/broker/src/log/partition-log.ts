@@ -1,22 +1,26 @@
-// The storage seam: one partition's log as the rest of the broker sees it, whatever engine keeps the bytes.
+// The storage interface. The rest of the broker uses these types and does not depend on the storage engine.
 //
 //   log start offset          durable end offset         end offset
 //        |                           |                        |
 //   .....[ durable, readable ........][ appended, in memory ..)
 //
-// A log knows record batches (format v2) as opaque bytes and their 61-byte header, never the records within. The caller has
-// checked the batches and patched base offset, leader epoch and timestamps in before it appends.
+// A log treats record batches (format v2) as opaque bytes and reads only their 61-byte header. Before
+// appending, the caller validates each batch and sets its base offset, leader epoch and timestamps.
 //
-// Must stay true:
-//   - offsets of appended batches are contiguous: each begins where the one before ended (compaction aside);
-//   - `LogObserver.durable` is called only once the bytes below that offset survive a power cut, and never goes back;
-//   - a group commit that fails discards all that is not durable, of every partition of the group, and says so
-//     (`LogObserver.discarded`): no such byte is ever read, or counted as written;
-//   - nothing at or above the durable end offset is handed to `read`.
+// Invariants:
+// - Appended batches have contiguous offsets. Only compaction creates gaps.
+// - `LogObserver.durable` is called only after the data below that offset would survive a power failure. The
+//   durable offset never decreases.
+// - A failed group commit discards all non-durable batches of every partition in the group and calls
+//   `LogObserver.discarded`. Discarded batches are never read or reported as written.
+// - `read` never returns data at or above the durable end offset.
 import type { AbortedTransaction } from './aborted-transaction.ts';
 import type { BatchMemory } from './batch-memory.ts';
 
-/** Which partition: the topic's name for the folder, its id against a re-created namesake. */
+/**
+ * Identifies a partition. The topic name determines the directory. The topic ID distinguishes a recreated
+ * topic with the same name.
+ */
 export interface PartitionId {
   readonly topic: string;
   /** 16 bytes as base64url. */
@@ -24,110 +28,126 @@ export interface PartitionId {
   readonly partition: number;
 }
 
-/** One record batch, ready to be stored as it is. */
+/** A record batch that is ready to be stored unchanged. */
 export interface AppendedBatch {
-  /** The whole batch, header included. The log keeps a reference: it must not change while the log holds `memory`, or for ever without one. */
+  /**
+   * The entire batch, including the header. The log does not copy it. It must not change while the log
+   * retains `memory`, and must never change if `memory` is undefined.
+   */
   readonly bytes: Uint8Array;
-  /** What the bytes lie in, if that is used again: the log holds it while the batch is in memory. */
+  /** The pooled buffer that backs `bytes`, if any. The log retains it while the batch is in memory. */
   readonly memory?: BatchMemory | undefined;
   readonly baseOffset: number;
   readonly lastOffset: number;
   readonly leaderEpoch: number;
-  /** Milliseconds since 1970; -1 when no record has one. */
+  /** Milliseconds since the Unix epoch, or -1 if no record has a timestamp. */
   readonly maxTimestamp: number;
 }
 
 export interface LogSlice {
-  /** Whole batches, in order, to be sent one behind the other; empty when there is nothing at the offset. */
+  /** Complete batches in offset order. Empty if there is no data at the requested offset. */
   readonly buffers: readonly Uint8Array[];
   readonly byteLength: number;
-  /** Held for the reader, who calls `release` on each once the buffers have been used, or never. */
+  /**
+   * References retained for the reader, which should release each after using the buffers. A missed release
+   * is harmless.
+   */
   readonly memory?: readonly BatchMemory[] | undefined;
 }
 
 export interface ReadLimits {
-  /** Stops before the batch that would exceed this many bytes ... */
+  /** The read stops before the batch that would exceed this size. */
   readonly maxBytes: number;
-  /** ... except for the first one, which is returned whole however large when this is set. */
+  /** If true, the first batch is returned even if it exceeds `maxBytes`. */
   readonly atLeastOneBatch: boolean;
-  /** Only batches whose base offset is below this are returned (high watermark or last stable offset; at most the durable end offset). */
+  /**
+   * Only batches with a base offset below this are returned. Usually the high watermark or last stable
+   * offset. Must not exceed the durable end offset.
+   */
   readonly upToOffset: number;
 }
 
-/** A batch found by time: the caller decodes it to find the very record. */
+/** The result of a timestamp lookup. The caller decodes the batch to find the exact record. */
 export interface FoundBatch {
   readonly bytes: Uint8Array;
   readonly baseOffset: number;
 }
 
-/** Settings of one log, resolved from topic and broker settings; named as in Kafka, in the units of their names. */
+/** The config of one log, resolved from the topic and broker configs. Names and units follow Kafka. */
 export interface LogConfig {
   readonly segmentBytes: number;
   readonly segmentMs: number;
   readonly segmentJitterMs: number;
   readonly segmentIndexBytes: number;
   readonly indexIntervalBytes: number;
-  /** -1: no limit. */
+  /** -1 means unlimited. */
   readonly retentionMs: number;
-  /** -1: no limit. */
+  /** -1 means unlimited. */
   readonly retentionBytes: number;
   readonly fileDeleteDelayMs: number;
-  /** The `cleanup.policy` holds `delete`. */
+  /** True if `cleanup.policy` includes `delete`. */
   readonly deletes: boolean;
-  /** The `cleanup.policy` holds `compact`. */
+  /** True if `cleanup.policy` includes `compact`. */
   readonly compacts: boolean;
-  /** Compaction keeps records that delete a key (tombstones), and markers of transactions without data, for so long. */
+  /** How long compaction keeps tombstones, and markers of transactions that have no data left. */
   readonly deleteRetentionMs: number;
-  /** A record is not compacted before it is so old. */
+  /** The minimum age of a record before it may be compacted. */
   readonly minCompactionLagMs: number;
-  /** A log with an uncompacted record of this age is compacted however little there is to do. */
+  /** A log with an uncompacted record of this age is compacted regardless of its dirty ratio. */
   readonly maxCompactionLagMs: number;
-  /** 0 to 1: the share of uncompacted bytes from which on a log is compacted. */
+  /** The fraction of uncompacted bytes (0 to 1) at which the log is compacted. */
   readonly minCleanableDirtyRatio: number;
 }
 
-/** What is known of the last batch that an active producer wrote: compaction keeps it, emptied if need be. */
+/**
+ * The last batch of an active producer. Compaction keeps this batch even if it removes all of its records.
+ */
 export interface LastOfProducer {
-  /** The last offset of its last batch with data; -1: none is known, the last thing in the log is a marker. */
+  /** The last offset of the producer's last data batch, or -1 if only a marker is known. */
   readonly lastDataOffset: number;
   readonly epoch: number;
 }
 
-/** What one compaction of a log has done. */
 export interface CompactionResult {
-  /** False: there was nothing to do, or the log went away meanwhile. */
+  /** False if there was nothing to compact, or if the log was closed or removed during compaction. */
   readonly compacted: boolean;
-  /** Everything below has been compacted. */
+  /** All offsets below this have been compacted. */
   readonly cleanedTo: number;
   readonly bytesBefore: number;
   readonly bytesAfter: number;
-  /** How often the key map was filled. */
+  /** The number of times the key map was built. */
   readonly passes: number;
 }
 
 /**
- * What stands above a log. It keeps state derived from the batches (idempotent producers), which the log stores beside its
- * segments and hands back at recovery. All calls are synchronous and must not throw.
+ * Receives events from a log. The observer owns the producer state derived from the batches. The log stores
+ * snapshots of that state and returns them during recovery. All methods are synchronous and must not throw.
  */
 export interface LogObserver {
-  /** All below `endOffset` is durable now. */
+  /** Called when all offsets below `endOffset` have become durable. */
   durable(endOffset: number): void;
-  /** A commit failed: the batches from `endOffset` on are gone, and `endOffset` is the log's end again. */
+  /** Called when a commit has failed and the log has been truncated to `endOffset`. */
   discarded(endOffset: number, error: LogError): void;
-  /** Records below `startOffset` are gone (retention, DeleteRecords). */
+  /** Called when retention or DeleteRecords has advanced the log start offset. */
   startMoved(startOffset: number): void;
-  /** The last stable offset: nothing at or above it is compacted. */
+  /** Returns the last stable offset. Records at or above it are not compacted. */
   stableEndOffset(): number;
-  /** Undefined for a producer that is not active (any more). */
+  /** Returns undefined if the producer is not active. */
   lastOfProducer(producerId: number): LastOfProducer | undefined;
-  /** A segment is about to begin at `offset` (the log's end): the state derived from all before it, as stored in `<offset>.snapshot`. */
+  /**
+   * Returns the producer state to store in `<offset>.snapshot`. Called before a new segment starts at
+   * `offset`, the log end offset.
+   */
   takeSnapshot(offset: number): Uint8Array | undefined;
   /**
-   * Recovery, first: forget everything, begin from the snapshot taken at `offset` (undefined: from nothing). Returns false when the snapshot's
-   * content cannot be used; the log then tries an older one.
+   * The first step of recovery. Resets the state to the snapshot taken at `offset`, or to empty if `snapshot`
+   * is undefined. Returns false if the snapshot is unusable, in which case the log tries an older one.
    */
   restore(snapshot: Uint8Array | undefined, offset: number): boolean;
-  /** Recovery, then: one batch behind that, its header at `at` in `bytes`. The bytes are reused once this returns. */
+  /**
+   * The second step of recovery. Called for each batch after the snapshot, with the batch at position `at`.
+   * `bytes` is reused after the call.
+   */
   replay(bytes: Uint8Array, at: number): void;
 }
 
@@ -135,106 +155,135 @@ export interface PartitionLog {
   readonly id: PartitionId;
   /** The first offset that can be read. */
   readonly startOffset: number;
-  /** Why the partition gives and takes nothing, if it does not: its files are missing or damaged. */
+  /** Set if the partition is offline because its files are missing or corrupt. */
   readonly damage: LogError | undefined;
-  /** The offset that the next record gets. */
+  /** The offset of the next record to be appended. */
   readonly endOffset: number;
-  /** Everything below survives a power cut. */
+  /** All offsets below this survive a power failure. */
   readonly durableEndOffset: number;
   /** Bytes on disk and in memory, for DescribeLogDirs and retention. */
   readonly sizeInBytes: number;
   /**
-   * Adds batches at the end and into the next group commit. `durable` or `discarded` follows.
-   * @throws LogError when the log cannot take anything now (disk full, failed, closed); nothing was appended then.
+   * Appends batches and adds them to the next group commit. The observer later receives `durable` or
+   * `discarded`.
+   * @throws LogError if the disk is full or the log has failed or is closed. Nothing is appended in that
+   *   case.
    */
   append(batches: readonly AppendedBatch[]): void;
   /**
-   * Resolves when this process is known to lead still, as of this call. Where no other can, there is nothing to ask.
-   * @throws LogError (rejects) `FENCED`, or `IO` when it cannot be found out
+   * Resolves after verifying that this process was still the leader at the time of the call. The local engine
+   * does not need or implement this.
+   * @throws LogError `FENCED`, or `IO` if leadership cannot be verified
    */
   confirm?(): Promise<void>;
-  /** `append` of what another log has of this partition: with the epochs that it was written in, none of them above that of now. */
+  /**
+   * Like `append`, for batches copied from another log of this partition. The batches keep their original
+   * leader epochs, which must not exceed the current epoch.
+   */
   bring(batches: readonly AppendedBatch[]): void;
   /**
-   * Whole batches from the one that holds `offset` on. Answers at once, without a promise, when they are in memory.
-   * `offset` lies from `startOffset` to `durableEndOffset`.
-   * @throws LogError (or rejects) `CORRUPT`, `IO`
+   * Reads complete batches, starting with the batch that contains `offset`. Returns synchronously if they are
+   * in memory. `offset` must be between `startOffset` and `durableEndOffset`.
+   * @throws LogError `CORRUPT` or `IO`, either synchronously or as a rejection
    */
   read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice>;
-  /** A `read` from `offset` on comes soon. Only where that may take a round trip, which begins now then. False: it is one at the tail. */
+  /**
+   * Starts the remote lookup that an upcoming `read` at `offset` will need. Returns false if that read is at
+   * the tail of the log.
+   */
   expectRead?(offset: number): boolean;
   /**
-   * The first batch whose max timestamp is `timestamp` or later; undefined if there is none.
-   * @param fromOffset batches that end before it are ignored. Default and minimum: `startOffset`.
+   * Returns the first batch with a max timestamp at or after `timestamp`, or undefined if there is none.
+   * @param fromOffset batches that end before this offset are ignored. The default and minimum is
+   *   `startOffset`.
    */
   findByTimestamp(timestamp: number, fromOffset?: number): Promise<FoundBatch | undefined>;
-  /** The first batch with the largest max timestamp; undefined if there is none. `fromOffset` as above. */
+  /**
+   * Returns the first batch with the largest max timestamp, or undefined if there is none. Ignores batches
+   * that end before `fromOffset`.
+   */
   findMaxTimestamp(fromOffset?: number): Promise<FoundBatch | undefined>;
   /**
-   * The end offset of the largest leader epoch that is not above `epoch` (OffsetForLeaderEpoch, KIP-101), and that epoch; undefined when the log
-   * knows no such epoch.
+   * Returns the largest leader epoch at or below `epoch` and its end offset (OffsetForLeaderEpoch, KIP-101),
+   * or undefined if there is no such epoch.
    */
   endOffsetOfEpoch(epoch: number): { readonly epoch: number; readonly endOffset: number } | undefined;
   /** The epoch of the last batch, or undefined for an empty log. */
   readonly latestEpoch: number | undefined;
   /**
-   * Remembers that a transaction was aborted; its marker has just been appended, or replayed. It is durable no later than the marker's segment is, and
-   * found again by recovery's replay before that.
+   * Records an aborted transaction whose marker was just appended or replayed. The entry is durable by the
+   * time the marker's segment is. Until then, recovery rebuilds it by replay.
    */
   noteAborted(transaction: AbortedTransaction): void;
-  /** The aborted transactions that have records from `fromOffset` to before `upToOffset`, by marker. @throws LogError (rejects) `CORRUPT`, `IO` */
+  /**
+   * Returns the aborted transactions that have records in [fromOffset, upToOffset), in marker order.
+   * @throws LogError `CORRUPT` or `IO`
+   */
   abortedTransactions(
     fromOffset: number,
     upToOffset: number,
   ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]>;
-  /** Moves the start to `offset` (DeleteRecords); resolves once that is durable. Whole segments below it are freed. */
+  /**
+   * Advances the log start offset (DeleteRecords) and resolves once the change is durable. Segments entirely
+   * below `offset` are deleted.
+   */
   deleteBefore(offset: number): Promise<void>;
-  /** Drops whole segments that retention by time or size, or the start offset, allows to go. Resolves to how many. */
+  /**
+   * Deletes segments that exceed time or size retention or are below the log start offset. Resolves to the
+   * number deleted.
+   */
   applyRetention(nowMs: number): Promise<number>;
   /**
-   * Compacts what may be compacted by now, whatever the dirty ratio says. Resolves when it is done; one at a time.
-   * @throws LogError `CORRUPT`, `IO`: the log is as it was; `FAILED`: the engine has stopped
+   * Compacts all eligible records, regardless of the dirty ratio. Only one compaction of a log runs at a
+   * time.
+   * @throws LogError `CORRUPT` or `IO` (the log is unchanged), or `FAILED` (the engine has stopped)
    */
   compact(nowMs: number): Promise<CompactionResult>;
-  /** Takes new settings; they count from the next append or retention on. */
+  /** Replaces the config. It takes effect at the next append or retention check. */
   configure(config: LogConfig): void;
 }
 
-/** All logs of one process, with what they share: the group commit, the memory budget. */
+/** All logs of one process. They share the group commit and the memory budget. */
 export interface LogStore {
   /** True on a copy of a cluster's database (`--read-only`). Produce requests are rejected. */
   readonly readOnly?: boolean;
   /**
-   * Opens the log, creating nothing until the first append. Recovers it, calling `observer.restore` and `replay`, before it resolves.
-   * @param leaderEpoch the epoch in which this process leads the partition: batches of another are not appended. A store that only one process
-   *   can have needs no such fence
-   * @throws LogError (rejects) `FENCED`: the epoch is over already
+   * Opens and recovers a log. Calls `observer.restore` and `observer.replay` before it resolves. Creates no
+   * files until the first append.
+   * @param leaderEpoch the epoch in which this process leads the partition. Batches of other epochs are not
+   *   appended. The local engine ignores it.
+   * @throws LogError `FENCED` if the epoch is stale
    */
   open(id: PartitionId, config: LogConfig, observer: LogObserver, leaderEpoch: number): Promise<PartitionLog>;
   /** Closes the log if it is open and frees its disk space. */
   remove(id: PartitionId): Promise<void>;
-  /** Partitions with data in the store, opened or not. */
+  /** Lists the partitions that have data in the store, including those that are not open. */
   stored(): Promise<readonly PartitionId[]>;
-  /** Bytes free and in all on the disk behind the store. */
+  /** Returns the free and total bytes of the underlying disk. */
   space(): Promise<{ readonly free: number; readonly total: number }>;
   /** Tests the write and read paths to remote storage. Never rejects. Local storage has no such method. */
   checkHealth?(): Promise<readonly StorageProblem[]>;
-  /** True while appends come faster than they can be stored: producers should be held back. Appends are still taken. */
+  /**
+   * True while appends arrive faster than they can be stored. Appends are still accepted, but the caller
+   * should pause producers.
+   */
   readonly pressure: boolean;
-  /** Calls `listener` when `pressure` changes; returns what ends that. */
+  /** Calls `listener` when `pressure` changes. Returns a function that unsubscribes. */
   onPressure(listener: (pressure: boolean) => void): () => void;
-  /** Commits what was appended, writes what is in memory to the segments, closes everything. */
+  /** Commits pending appends, flushes buffered batches to the segments and closes all logs. */
   close(): Promise<void>;
 }
 
-/** The logs of all processes of a cluster: each has those of the partitions that it leads. */
+/**
+ * A log store whose data is shared by the processes of a cluster. Each process opens the logs that it leads.
+ */
 export interface SharedLogStore extends LogStore {
   /**
-   * The partition is led elsewhere, or in another epoch: resolves when everything that was appended is durable or discarded, and the log is closed
-   * here. Nothing of it is removed.
+   * Closes a log after a change of leader or epoch, without deleting any data. Resolves once every appended
+   * batch is durable or discarded.
    */
   release(id: PartitionId): Promise<void>;
-  /** For reading what others lead. */
+  /** Read access to logs that other processes lead. */
   readonly followed: FollowedLogs;
 }
 
@@ -244,24 +293,36 @@ export interface StorageProblem {
   readonly message: string;
 }
 
-/** Logs that are only read here: what other processes commit is replayed to their observers when `catchUp` is called. */
+/**
+ * Read-only views of logs that other processes lead. `catchUp` replays newly committed batches to the
+ * observers.
+ */
 export interface FollowedLogs<Log extends PartitionLog = PartitionLog> {
-  /** Undefined when there is no such partition. @throws LogError (rejects) IO, CORRUPT */
+  /**
+   * Resolves to undefined if the partition does not exist.
+   * @throws LogError `IO` or `CORRUPT`
+   */
   open(id: PartitionId, observer: LogObserver): Promise<Log | undefined>;
-  /** Brings all of them up to date, by one question. Resolves to those that cannot go on: close them. @throws LogError (rejects) IO */
+  /**
+   * Updates all given logs with one query. Resolves to the logs that can no longer be followed, which the
+   * caller must close.
+   * @throws LogError `IO`
+   */
   catchUp(logs: readonly Log[]): Promise<readonly Log[]>;
   close(log: Log): void;
 }
 
 /**
- * - `NO_SPACE`  the disk is full: answered KAFKA_STORAGE_ERROR; appends are tried again as soon as there is space
- * - `FAILED`    a sync failed or the engine has stopped: the broker must stop and recover
- * - `IO`        a read failed
- * - `CORRUPT`   stored bytes are not what was written; the message names file and position
- * - `DAMAGED`   files of this partition are missing or damaged: it is out of service, all others are not
- * - `CLOSED`    the log was closed or removed
- * - `UNAVAILABLE`  too much waits for a database or an object store that cannot be reached: tried again as soon as they answer
- * - `FENCED`    the partition has another leader, or another epoch: answered NOT_LEADER_OR_FOLLOWER, nothing was written
+ * - `NO_SPACE`: the disk is full. Clients get KAFKA_STORAGE_ERROR. Appends resume when space is available.
+ * - `FAILED`: an fsync failed or the engine has stopped. The broker must restart and recover.
+ * - `IO`: a read failed.
+ * - `CORRUPT`: stored data failed verification. The message names the file and position.
+ * - `DAMAGED`: the partition is offline because its files are missing or corrupt. Other partitions are
+ *   unaffected.
+ * - `CLOSED`: the log was closed or removed.
+ * - `UNAVAILABLE`: too much data is waiting for an unreachable database or object store. Appends resume when
+ *   it responds.
+ * - `FENCED`: the leader or epoch has changed and nothing was written. Clients get NOT_LEADER_OR_FOLLOWER.
  */
 export type LogErrorCode =
   | 'NO_SPACE'

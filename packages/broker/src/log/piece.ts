@@ -1,4 +1,5 @@
-// Whole batches as they were read together: in one buffer, each of them checked. What a cache keeps, and readers get a part of.
+// A chunk is a run of verified batches in one buffer. Read caches store chunks and return slices of them to
+// readers.
 import { batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
 
 import type { LogSlice, ReadLimits } from './partition-log.ts';
@@ -6,19 +7,22 @@ import type { MemoryPiece } from './reused-memory.ts';
 
 export interface Batches {
   readonly bytes: Uint8Array;
-  /** Of each batch: where it begins in `bytes`, its first offset. */
+  /** The position of each batch in `bytes`. */
   readonly starts: readonly number[];
   readonly baseOffsets: readonly number[];
   readonly lastOffset: number;
-  /** Where the last batch ends in `bytes`. */
+  /** The position in `bytes` after the last batch. */
   readonly byteLength: number;
-  /** What `bytes` lie in, if that is used again. Whoever keeps the batches is its holder. */
+  /** The pooled buffer that backs `bytes`, if any. The owner of the chunk holds one reference. */
   readonly memory: MemoryPiece | undefined;
 }
 
 export const NOTHING: LogSlice = { buffers: [], byteLength: 0 };
 
-/** Held for the reader: the batches of a piece from the one that holds `offset` on, as far as the limits allow. */
+/**
+ * Returns the batches of the chunk from `offset` on, within the limits, and retains their buffer for the
+ * reader. `complete` is true if the slice reaches the end of the chunk.
+ */
 export function sliceOf(
   piece: Batches,
   offset: number,

@@ -1,17 +1,20 @@
-// Pieces that are read before they are asked for: one at most of each log or segment.
+// Read-ahead: prefetches at most one chunk per log or segment.
 //
-// With many partitions the next piece of each would be more than a cache is for all of them. They are read in turn, so the oldest piece is the one that is asked
-// for next: if it gave way to each new one, all would be read twice. It does so only now and then, as its reader may have left.
+// With many partitions, the next chunks of all of them may not fit in memory. Consumers read partitions
+// round-robin, so the oldest prefetched chunk is the next one needed. Always evicting it would cause every
+// chunk to be read twice. It is therefore evicted only occasionally, in case its consumer has stopped.
 //
-// Must stay true: together they take half as much as the cache at most; the memory of a piece that nobody takes is let go of.
+// Invariants:
+// - Prefetched chunks use at most half the size of the read cache.
+// - The buffer of a dropped chunk is released.
 import type { Batches } from './piece.ts';
 
-/** So at most one piece in so many is read in vain. */
+/** When full, only every Nth prefetch evicts a chunk. This limits wasted reads to one in N. */
 const OLDEST_GIVES_WAY_EVERY = 32;
 
 export class PiecesAhead<Source, Piece extends Batches> {
   readonly #max: number;
-  /** The oldest first. */
+  /** Oldest first. */
   readonly #pieces = new Map<Source, { readonly at: number; readonly piece: Promise<Piece | undefined> }>();
   #refused = 0;
 
@@ -19,14 +22,17 @@ export class PiecesAhead<Source, Piece extends Batches> {
     this.#max = Math.max(1, Math.floor(settings.readCacheBytes / settings.readAheadBytes / 2));
   }
 
-  /** Reads what begins `at`, if there is a place for it. A failure is met again by who needs the piece. */
+  /**
+   * Prefetches the chunk at `at` if a slot is available. Errors are ignored, because the actual read will
+   * report them.
+   */
   begin(source: Source, at: number, read: () => Promise<Piece | undefined>): void {
     if (this.#pieces.get(source)?.at === at) return;
     this.drop(source);
     if (this.#findPlace()) this.#pieces.set(source, { at, piece: read().catch(() => undefined) });
   }
 
-  /** What begins `at`, for the first who asks. He holds its memory. */
+  /** Removes and returns the prefetched chunk at `at`, if any. The caller takes over its buffer reference. */
   take(source: Source, at: number): Promise<Piece | undefined> | undefined {
     const ahead = this.#pieces.get(source);
     if (ahead?.at !== at) return undefined;

@@ -1,20 +1,20 @@
-// Memory for what comes and goes in large pieces, used again and again: the frames of produce requests, what is read from segments.
+// A pool of large buffers, used for produce request frames and segment reads.
 //
-//   size classes: 4 KB, 5, 6, 7, 8, 10, 12, 14, 16, 20 ... 2 MB      (four steps to each doubling: at most a fifth lies idle)
+//   size classes: 4 KB, 5, 6, 7, 8, 10, 12, 14, 16, 20 ... 2 MB
 //
-// Whoever needs bytes takes a piece of their class, or a fresh one; the last holder (see batch-memory.ts) puts it back. Beyond the limit
-// the class that was not asked for longest leaves pieces to the garbage collector: what an earlier load has left does not keep out those of the present one.
+// There are four classes per doubling, so at most a fifth of a buffer is unused. When idle buffers exceed the
+// limit, the pool drops buffers of the least recently used class. This lets it adapt to a changed workload.
 import assert from 'node:assert';
 import type { BatchMemory } from './batch-memory.ts';
 
-/** Smaller pieces are not worth it: Node's own pool serves them. */
+/** Node's own Buffer pool serves smaller allocations. */
 export const SMALLEST_PIECE = 4 * 1024;
 export const LARGEST_PIECE = 2 * 1024 * 1024;
 const STEPS = 4;
 
 interface SizeClass {
   readonly idle: Buffer[];
-  /** How many pieces of any size had been asked for when the last of this size was. */
+  /** The value of the allocation counter when this class was last used. */
   askedAt: number;
 }
 
@@ -24,7 +24,7 @@ export class ReusedMemory {
   #asked = 0;
   #idleBytes = 0;
 
-  /** @param maxIdleBytes how much is kept for later, over all sizes */
+  /** @param maxIdleBytes limit on the total size of idle buffers */
   constructor(maxIdleBytes: number) {
     this.#maxIdleBytes = maxIdleBytes;
   }
@@ -33,7 +33,10 @@ export class ReusedMemory {
     return this.#idleBytes;
   }
 
-  /** A piece for `size` bytes, with one holder; undefined when pieces of that size are not kept. */
+  /**
+   * Returns a buffer of `size` bytes with one reference, or undefined if the size is outside the pooled
+   * range.
+   */
   take(size: number): MemoryPiece | undefined {
     if (size < SMALLEST_PIECE || size > LARGEST_PIECE) return undefined;
     const pieceSize = classOf(size);
@@ -45,7 +48,7 @@ export class ReusedMemory {
     return new MemoryPiece(this, idle ?? Buffer.allocUnsafeSlow(pieceSize), size);
   }
 
-  /** Only for MemoryPiece. */
+  /** Called only by `PoolAllocation`. */
   giveBack(bytes: Buffer): void {
     this.#classes.get(bytes.length)!.idle.push(bytes);
     this.#idleBytes += bytes.length;
@@ -60,16 +63,16 @@ export class ReusedMemory {
   }
 }
 
-/** The smallest piece that holds `size` bytes. */
+/** Rounds `size` up to its size class. */
 export function classOf(size: number): number {
   const power = 2 ** Math.floor(Math.log2(size));
   const step = power / STEPS;
   return Math.ceil(size / step) * step;
 }
 
-/** One piece of memory and who holds it. */
+/** A buffer from the pool, with its reference count. */
 export class MemoryPiece implements BatchMemory {
-  /** As long as was asked for. */
+  /** A view with exactly the requested length. */
   readonly bytes: Buffer;
   readonly #whole: Buffer;
   readonly #pool: ReusedMemory;

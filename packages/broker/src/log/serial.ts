@@ -1,4 +1,5 @@
-// Runs pieces of work one after the other, in the order they were handed in; a failed one does not hold up the next.
+// Concurrency helpers for the storage layer.
+/** Runs async tasks one at a time, in FIFO order. A failed task does not block the next. */
 export class Serial {
   #last: Promise<unknown> = Promise.resolve();
 
@@ -8,7 +9,7 @@ export class Serial {
     return result;
   }
 
-  /** Waits for its turn; the next one comes when what it resolves to is called. */
+  /** Waits for the lock. Resolves to a function that releases it. */
   turn(): Promise<() => void> {
     return new Promise((resolve) => {
       void this.run(

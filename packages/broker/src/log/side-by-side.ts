@@ -1,6 +1,7 @@
-// Work on many files, several of them at a time: most of what each costs is waiting for the disk.
-
-/** Does `work` for every item, in order of their beginnings, never more than `atOnce` at the same time. Rejects with the first failure. */
+/**
+ * Runs `work` for each item, in order, with at most `concurrency` calls in progress. Rejects with the first
+ * error.
+ */
 export async function sideBySide<Item>(
   items: Iterable<Item>,
   atOnce: number,

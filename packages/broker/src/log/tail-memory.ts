@@ -1,32 +1,39 @@
-// The memory that all tails share: how much of it is used, which batches leave it first, and when producers have to be held back.
+// The memory budget shared by the tails of all partitions. Tracks usage, evicts batches and signals
+// backpressure.
 //
 //   commits, oldest first:   [p1: 3 batches][p2: 1][p1: 2] ... [p7: 4]
-//                             ^ leaves memory first, once its segment has it      ^ readers at the tail are here
+//                             ^ evicted first, once written     ^ caught-up consumers read here
 //
-// `pressure` is on from `pressureBytes` in no segment down to half of that: the connection layer stops reading from producers meanwhile.
+// While `pressure` is true, the network layer stops reading from producers.
 import type { Tail } from './tail.ts';
 
 export interface TailLimits {
-  /** Batches kept in memory, of all partitions: those not yet stored for good, and behind them the newest for readers at the tail. */
+  /**
+   * Limit on the batches in memory, across all partitions. This covers unwritten batches and recent batches
+   * cached for consumers.
+   */
   readonly tailMaxBytes: number;
-  /** `pressure` is on while more than this is in memory only; it goes off at half of it. */
+  /** Backpressure starts when the unwritten bytes exceed this value and stops at half of it. */
   readonly pressureBytes: number;
-  /** Appends are refused beyond this: the last line of defence, for callers which ignore `pressure`. */
+  /**
+   * Appends are rejected when the unwritten bytes exceed this value. Protects against callers that ignore
+   * `pressure`.
+   */
   readonly unwrittenMaxBytes: number;
 }
 
-/** Whose tail it is; the one thing that memory asks of a partition is to write itself out. */
+/** The partition that a tail belongs to. */
 export interface TailOwner {
   readonly tail: Tail;
 }
 
 interface CommitEntry<Owner extends TailOwner> {
   readonly owner: Owner;
-  /** The number behind the last batch of this commit. */
+  /** The tail index after the last batch of this commit. */
   readonly upTo: number;
 }
 
-/** The queue is shifted once this many entries at its front are done. */
+/** Finished entries are removed from the front of the queue once there are this many. */
 const SHIFT_AT = 1024;
 
 export class TailMemory<Owner extends TailOwner> {
@@ -43,12 +50,12 @@ export class TailMemory<Owner extends TailOwner> {
     this.#settings = settings;
   }
 
-  /** Bytes of all batches in memory. */
+  /** Total size of the batches in memory. */
   get heldBytes(): number {
     return this.#held;
   }
 
-  /** Bytes of those that are in no segment. */
+  /** Total size of the batches that have not been written to a segment. */
   get unwrittenBytes(): number {
     return this.#unwritten;
   }
@@ -62,7 +69,7 @@ export class TailMemory<Owner extends TailOwner> {
     return () => this.#listeners.delete(listener);
   }
 
-  /** True when nothing more may be appended. */
+  /** True if appends must be rejected. */
   get exhausted(): boolean {
     return this.#unwritten > this.#settings.unwrittenMaxBytes;
   }
@@ -83,21 +90,21 @@ export class TailMemory<Owner extends TailOwner> {
     this.#queue.push({ owner, upTo });
   }
 
-  /** `bytes` are in a segment now. */
+  /** Records that `bytes` have been written to a segment. */
   written(bytes: number): void {
     this.#unwritten -= bytes;
     this.evict();
     this.#judge();
   }
 
-  /** A partition has let go of batches by itself (it was removed). */
+  /** Records that a removed partition has dropped its batches. */
   released(held: number, unwritten: number): void {
     this.#held -= held;
     this.#unwritten -= unwritten;
     this.#judge();
   }
 
-  /** Lets the oldest batches go until the rest fits. */
+  /** Evicts the oldest written batches until usage is within the limit. */
   evict(): void {
     while (this.#held > this.#settings.tailMaxBytes && this.#evictFrom < this.#queue.length) {
       const { owner, upTo } = this.#queue[this.#evictFrom]!;
@@ -108,7 +115,7 @@ export class TailMemory<Owner extends TailOwner> {
     this.#shift();
   }
 
-  /** The partition whose durable batches have waited for their segment the longest. */
+  /** The partition with the oldest durable batch that has not been written to a segment. */
   get oldestUnwritten(): Owner | undefined {
     this.#writeFrom = Math.max(this.#writeFrom, this.#evictFrom);
     while (this.#writeFrom < this.#queue.length) {

@@ -1,24 +1,27 @@
-// The batches of one partition that are in memory, oldest first, and how far each stage has come with them.
+// The tail of a partition: its in-memory batches, oldest first, with a cursor for each stage of the write
+// path.
 //
 //      evicted        written           durable          taken            end
 //   ......|--------------|-----------------|---------------|---------------|
-//   gone    in a segment    in the WAL, in    being           waiting for
-//           too             no segment yet    committed       the next commit
+//           also in a       in the WAL, not   being           waiting for
+//           segment         yet in a segment  committed       the next commit
 //
-// Batches have numbers that grow by one; the stages are such numbers.
+// Batches have consecutive indexes. Each cursor is such an index.
 //
-// Must stay true: evicted <= written <= durable <= taken <= end; only batches below `durable` are read.
+// Invariants:
+// - evicted <= written <= durable <= taken <= end
+// - Only batches below `durable` are read.
 import assert from 'node:assert/strict';
 
 import type { BatchMemory } from './batch-memory.ts';
 import type { AppendedBatch, LogSlice, ReadLimits } from './partition-log.ts';
 
-/** The array is shifted once this many batches at its front are evicted. */
+/** Evicted slots are removed from the front of the array once there are this many. */
 const SHIFT_AT = 256;
 
 export class Tail {
   #batches: (AppendedBatch | undefined)[] = [];
-  /** Number of the first element. */
+  /** The tail index of the first array element. */
   #first = 0;
   evicted = 0;
   written = 0;
@@ -40,7 +43,10 @@ export class Tail {
     return batch;
   }
 
-  /** The number of the batch that holds `offset` (or the first behind it), among those in memory; undefined when that may be an older one. */
+  /**
+   * Returns the index of the batch that contains `offset`, or of the first batch after it. Returns undefined
+   * if the offset may be in a batch that is not in memory.
+   */
   find(offset: number): number | undefined {
     if (this.evicted === this.end || this.at(this.evicted).baseOffset > offset) {
       return undefined;
@@ -55,7 +61,7 @@ export class Tail {
     return low;
   }
 
-  /** How many bytes are in memory, and how many of them in no segment. */
+  /** Returns the bytes in memory, and how many of them have not been written to a segment. */
   bytes(): { readonly held: number; readonly unwritten: number } {
     let held = 0;
     let unwritten = 0;
@@ -67,19 +73,22 @@ export class Tail {
     return { held, unwritten };
   }
 
-  /** The number behind the batches that are in a segment and end below `offset`. */
+  /** Returns the index after the written batches that end below `offset`. */
   writtenBelow(offset: number): number {
     let number = this.evicted;
     while (number < this.written && this.at(number).lastOffset < offset) number += 1;
     return number;
   }
 
-  /** Lets go of all batches below `number`, which are in a segment and in no write under way; returns how many bytes that frees. */
+  /**
+   * Evicts the batches below `index` and returns their total size. They must be completely written to a
+   * segment.
+   */
   evictTo(number: number): number {
     return this.#dropTo(number, true);
   }
 
-  /** Lets go of everything while writes may be under way: memory that could be used again is left to the garbage collector. */
+  /** Drops all batches without releasing their pooled buffers, which in-flight writes may still be using. */
   abandon(): void {
     this.written = this.durable = this.taken = this.end;
     this.#dropTo(this.end, false);
@@ -105,7 +114,7 @@ export class Tail {
     return bytes;
   }
 
-  /** Drops what is not durable; returns how many bytes that were. */
+  /** Drops the non-durable batches and returns their total size. */
   discard(): number {
     let bytes = 0;
     for (let i = this.durable; i < this.end; i++) bytes += this.at(i).bytes.length;
@@ -115,7 +124,10 @@ export class Tail {
   }
 }
 
-/** The durable batches of a tail from number `from` on, as far as the limits allow; their memory is held for the reader. */
+/**
+ * Returns the durable batches from index `from` on, within the limits, and retains their buffers for the
+ * reader.
+ */
 export function readTail(tail: Tail, from: number, limits: ReadLimits): LogSlice {
   const buffers: Uint8Array[] = [];
   const memory: BatchMemory[] = [];

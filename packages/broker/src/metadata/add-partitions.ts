@@ -1,4 +1,5 @@
-// Decides CreatePartitions: a topic's partitions only ever grow, as removing one would lose its records and move keys.
+// Validates CreatePartitions requests. The partition count can only grow, because removing a partition would
+// lose its records and remap keys.
 import { errorMessage, ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { MutationQuota } from '../security/quotas/mutation-quotas.ts';
 import type { BrokerSettings } from '../settings/broker-settings.ts';
@@ -8,19 +9,19 @@ import type { MetadataImage, PartitionImage } from '../image/image.ts';
 import { PartitionLimits } from './partition-limits.ts';
 import { manualAssignmentProblem, newPartition, ReplicaPlacer } from './replica-placement.ts';
 
-/** As in the request. */
+/** One topic of the request. */
 export interface PartitionsToAdd {
   readonly name: string;
-  /** How many there shall be in all. */
+  /** The new total partition count. */
   readonly count: number;
-  /** The replicas of each new partition; null: the broker places them. */
+  /** The replicas of each new partition, or null for automatic placement. */
   readonly assignments: readonly { readonly brokerIds: readonly number[] }[] | null;
 }
 
 export interface AddPartitionsContext {
   readonly settings: BrokerSettings;
   readonly validateOnly: boolean;
-  /** Of the client that asks, if it has one: each partition is counted. */
+  /** The client's controller mutation quota, if any. Each new partition is charged to it. */
   readonly quota?: MutationQuota | undefined;
 }
 
@@ -28,7 +29,7 @@ export interface AddedPartitions extends Outcome {
   readonly name: string;
 }
 
-/** For `MetadataStore.propose`. The answers are in the order of the request. */
+/** A proposal for `MetadataStore.propose`. Results are in request order. */
 export function addPartitions(
   image: MetadataImage,
   topics: readonly PartitionsToAdd[],
@@ -106,7 +107,7 @@ function newPartitions(
   return limits.problem(name, more) ?? assignments.map(({ brokerIds }) => newPartition(brokerIds));
 }
 
-/** How many more partitions there would be. */
+/** Returns the total number of partitions that the request would add. */
 export function addedPartitions(
   image: MetadataImage,
   topics: readonly Pick<PartitionsToAdd, 'name' | 'count'>[],

@@ -1,6 +1,9 @@
-// Which changes find the metadata full: those that clients make it grow by. What takes some away never does, nor what the broker itself needs to go on.
 import type { MetadataChange } from '../image/change.ts';
 
+/**
+ * Returns true if the change is client-driven growth, which is rejected when the metadata is full. Removals
+ * and changes that the broker itself needs are always allowed.
+ */
 export function addsMetadata(change: MetadataChange): boolean {
   switch (change.kind) {
     case 'topic-created':

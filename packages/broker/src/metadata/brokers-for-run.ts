@@ -1,36 +1,43 @@
-// Who leads what once the brokers of the cluster are others: a process starts or stops, or was not heard of. All of them read and write the same data, so
-// any may lead any partition.
+// Reassigns partition leadership when the set of live brokers changes: a process starts, stops or loses its
+// lease. All brokers share the same storage, so any broker can lead any partition.
 //
-//   a partition whose leader goes on               -> stays with it, unless its preferred leader is back and has not got its share yet
-//   whose leader is gone                           -> is led by that replica which leads least
-//   none of whose replicas is there                -> is placed anew
-//   a broker that has just come leads less than its share  -> gets partitions from those that lead most, more than its share -> gives some away
-//   replicas that are gone                         -> leave the isr, and come back into it with their broker
+// - If the leader is still live, it stays, unless the preferred leader is back and below its target count.
+// - If the leader is gone, the live replica that leads the fewest partitions takes over.
+// - If no replica is live, the partition is placed again.
+// - A new broker below its target count takes partitions from the busiest brokers. One above it gives some
+//   away.
+// - Replicas leave the ISR while their broker is down and rejoin when it returns.
 //
-// Who has just come is the only one that balance is made for: where an administrator has put a partition it stays while brokers stay.
+// Only new brokers trigger balancing. A placement chosen by an administrator is kept as long as the brokers
+// do not change.
 //
-// Must stay true: the leader epoch grows when another leads, and also when the same broker does that was not there before: what its former process has
-// under way must not count.
+// Invariant: the leader epoch increases when the leader changes, and also when the same broker id returns
+// after being absent. This fences in-flight writes of its previous process.
 import type { MetadataChange } from '../image/change.ts';
 import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.ts';
 import { LeaderShares, ledFirst, type Led } from './leader-shares.ts';
 import { alternatingRacks, replicasLedBy } from './replica-placement.ts';
 
 export interface BrokersForRunOptions {
-  /** `auto.leader.rebalance.enable`: preferred leaders that are back lead again, and `newcomers` get their share. Default true. */
+  /**
+   * `auto.leader.rebalance.enable`: restores returning preferred leaders and balances `newcomers`. Default:
+   * true.
+   */
   readonly rebalance?: boolean;
-  /** Default: the brokers that are not in the image yet. */
+  /** The brokers to balance. Default: those that are not yet in the image. */
   readonly newcomers?: readonly number[];
 }
 
-/** The changes that make `brokers` the brokers of the image. */
+/**
+ * Returns the changes that make `brokers` the live brokers of the image and reassign leadership accordingly.
+ */
 export function brokersForRun(
   image: MetadataImage,
   brokers: readonly BrokerImage[],
   options: BrokersForRunOptions = {},
 ): MetadataChange[] {
   const changes: MetadataChange[] = [{ kind: 'brokers-set', brokers }];
-  // Nobody is there to lead. Who comes next takes over from whoever led last.
+  // With no live broker, keep the recorded leaders. The next broker to start takes over from them.
   if (brokers.length === 0) return changes;
   const led = leadersAmong(image, brokers, options);
   const present = new Set(brokers.map(({ id }) => id));
@@ -58,7 +65,7 @@ function leadersAmong(
   for (const { name, partitions } of image.topics.values()) {
     for (const [index, before] of partitions.entries()) {
       const leader = remainingLeader(before, shares, rebalance);
-      // Its preferred leader is there, and leads enough: it is that no longer.
+      // If the preferred leader is live but does not lead, make the current leader the preferred one.
       const settles = rebalance && leader !== undefined && shares.has(before.replicas[0] as number);
       const replicas = settles ? ledFirst(before.replicas, leader) : before.replicas;
       const one = { topic: name, index, before, leader: leader ?? -1, replicas };
@@ -72,7 +79,8 @@ function leadersAmong(
     orphan.leader = shares.choose(orphan.topic, there.length > 0 ? there : inOrder.map(({ id }) => id));
     if (there.length === 0) {
       const count = Math.min(orphan.replicas.length, brokers.length);
-      // With too few brokers, absent ones keep the remaining places until replica-healer.ts fills them.
+      // With too few live brokers, absent ones stay in the replica list until replica-healer.ts replaces
+      // them.
       const absent = orphan.replicas.slice(count);
       orphan.replicas = [...replicasLedBy(inOrder, orphan.leader, orphan.index, count), ...absent];
     }
@@ -87,7 +95,10 @@ function leadersAmong(
   return led;
 }
 
-/** Who leads without being chosen. */
+/**
+ * Returns the preferred or current leader if one of them can lead, or undefined if a new leader must be
+ * chosen.
+ */
 function remainingLeader(
   { leader, replicas }: PartitionImage,
   shares: LeaderShares,

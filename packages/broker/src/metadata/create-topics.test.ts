@@ -1,4 +1,4 @@
-// Codes and messages as a Kafka 4.3.1 broker gave them.
+// The expected error codes and messages were recorded from Kafka 4.3.1.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
@@ -15,7 +15,7 @@ const clusterOf = (brokers: number): MetadataImage =>
     { kind: 'brokers-set', brokers: Array.from({ length: brokers }, (_, id) => broker(id)) },
   ]);
 
-/** A map in which things are found, and which nobody may go through. */
+/** A map that allows lookups but throws on iteration. */
 class Unwalked<Key, Value> extends Map<Key, Value> {
   constructor(entries: ReadonlyMap<Key, Value>) {
     super();

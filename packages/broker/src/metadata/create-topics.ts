@@ -1,6 +1,6 @@
-// Decides CreateTopics: for each topic, the change that creates it or why it cannot be created. Each succeeds or fails by itself; codes,
-// messages and the order of the checks are Kafka's. The broker creates topics of its own, and those it creates for clients that ask
-// for their metadata, through here too.
+// Validates CreateTopics, CreatePartitions and DeleteTopics requests. For each topic, it returns a metadata
+// change or an error. Topics succeed or fail independently. Error codes, messages and the order of the checks
+// match Kafka's. Internal topics and auto-created topics are also created through this code.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Random } from '@moldau/runtime';
 import type { MutationQuota } from '../security/quotas/mutation-quotas.ts';
@@ -18,12 +18,12 @@ import { PartitionLimits } from './partition-limits.ts';
 import { manualAssignmentProblem, newPartition, ReplicaPlacer } from './replica-placement.ts';
 import { topicNameProblem, unifiedName } from '../image/topic-rules.ts';
 
-/** As in the request. */
+/** One topic of the request. */
 export interface TopicToCreate {
   readonly name: string;
-  /** -1: `num.partitions`, or as many as are assigned. */
+  /** -1 means `num.partitions`, or the number of manual assignments. */
   readonly numPartitions: number;
-  /** -1: `default.replication.factor`, or as many as are assigned. */
+  /** -1 means `default.replication.factor`, or the size of the manual assignments. */
   readonly replicationFactor: number;
   readonly assignments: readonly { readonly partitionIndex: number; readonly brokerIds: readonly number[] }[];
   readonly configs: readonly { readonly name: string; readonly value: string | null }[];
@@ -33,13 +33,13 @@ export interface CreateTopicsContext {
   readonly settings: BrokerSettings;
   readonly random: Random;
   readonly validateOnly: boolean;
-  /** Of the client that asks, if it has one: each partition is counted. */
+  /** The client's controller mutation quota, if any. Each new partition is charged to it. */
   readonly quota?: MutationQuota | undefined;
 }
 
 export type CreatedTopic = Outcome & {
   readonly name: string;
-  /** The rest is there when it was created (or could be). */
+  /** This and the following fields are set on success, including with `validateOnly`. */
   readonly topicId?: string;
   readonly numPartitions?: number;
   readonly replicationFactor?: number;
@@ -48,7 +48,7 @@ export type CreatedTopic = Outcome & {
 
 type TopicCreated = Extract<MetadataChange, { kind: 'topic-created' }>;
 
-/** For `MetadataStore.propose`. The answers are in the order of the request. */
+/** A proposal for `MetadataStore.propose`. Results are in request order. */
 export function createTopics(
   image: MetadataImage,
   topics: readonly TopicToCreate[],
@@ -73,7 +73,7 @@ export function createTopics(
   return { changes: context.validateOnly ? [] : run.created, answer };
 }
 
-/** How many partitions a topic asks for, as far as it makes sense. */
+/** Returns the number of partitions that a topic requests. A non-positive count yields the default. */
 export function askedPartitions(
   { assignments, numPartitions }: Pick<TopicToCreate, 'assignments' | 'numPartitions'>,
   settings: BrokerSettings,
@@ -84,7 +84,7 @@ export function askedPartitions(
   return numPartitions > 0 ? numPartitions : settings.numPartitions;
 }
 
-/** One request on its way. */
+/** The state of one CreateTopics request. */
 class Creation {
   readonly created: TopicCreated[] = [];
   readonly layers: ReturnType<typeof brokerLayers>;
@@ -93,7 +93,7 @@ class Creation {
   readonly #names: ReadonlyMap<string, readonly TopicToCreate[]>;
   readonly #placer: ReplicaPlacer;
   readonly #limits: PartitionLimits;
-  /** Of `created`, by their unified names. */
+  /** The topics in `created`, keyed by unified name. */
   readonly #unified = new Map<string, string>();
   readonly #tooLarge: Outcome | undefined;
 
@@ -149,7 +149,8 @@ class Creation {
     if (illegal !== undefined) {
       return refusal(ErrorCode.INVALID_TOPIC_EXCEPTION, illegal);
     }
-    // Whoever comes first with a name like it must not keep the broker from its own topic, without which there are no groups.
+    // Skip the collision check for internal topics. A client could otherwise block groups by creating a
+    // colliding name first.
     if (INTERNAL_TOPICS.has(name)) return undefined;
     const unified = unifiedName(name) ?? '';
     const colliding = this.#image.topicNamesByUnified.get(unified) ?? this.#unified.get(unified);

@@ -1,11 +1,12 @@
-// What proposals that go into one write come to: each decides on the image that those before it leave, as long as there is room for what it adds.
+// Evaluates a batch of proposals for one metadata write. Each proposal sees the image produced by the earlier
+// ones, and is rejected if it would exceed the metadata size limit.
 import { addsMetadata } from './adds-metadata.ts';
 import { applyChanges } from '../image/apply-change.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage } from '../image/image.ts';
 import { MetadataError } from './metadata-store.ts';
 
-/** As many partitions, access rules and credentials as there may be, with names of usual length, take half of it. */
+/** The maximum numbers of partitions, ACLs and credentials, with typical names, use about half of this. */
 export const DEFAULT_MAX_BYTES = 64 << 20;
 
 /**
@@ -17,7 +18,7 @@ export const SECURITY_RESERVE_BYTES = 1 << 20;
 const restrictsClients = ({ kind }: MetadataChange): boolean =>
   kind === 'acls-changed' || kind === 'scram-credentials-changed' || kind === 'client-quotas-changed';
 
-/** What those are told for whom there is no room. */
+/** Creates the error for a proposal that exceeds the size limit. */
 export function fullError(): MetadataError {
   return new MetadataError(
     'FULL',
@@ -26,14 +27,17 @@ export function fullError(): MetadataError {
 }
 
 export interface Proposal {
-  /** Decides on `image`; the changes, or undefined when it threw (it is settled then). May be asked again, when others came first. */
+  /**
+   * Returns the changes for `image`, or undefined if the proposal threw and has already failed. It is called
+   * again if another write wins.
+   */
   decide(image: MetadataImage): readonly MetadataChange[] | undefined;
-  /** What it decided last is durable. */
+  /** Completes the proposal after its latest changes have become durable. */
   answer(): void;
   fail(error: unknown): void;
 }
 
-/** What `MetadataStore.propose` is given, as a proposal that `settled` follows. */
+/** Wraps the callback of `MetadataStore.propose` in a Proposal and a promise for its response. */
 export function proposalOf<Answer>(
   decide: (image: MetadataImage) => {
     readonly changes: readonly MetadataChange[];
@@ -64,14 +68,17 @@ export function proposalOf<Answer>(
 export interface Decided {
   readonly settled: readonly Proposal[];
   readonly changes: readonly MetadataChange[];
-  /** Of `changes`, each as JSON. */
+  /** The JSON encoding of each change. */
   readonly texts: readonly string[];
   readonly image: MetadataImage;
-  /** Nothing of theirs was done: they add more than there is room for. */
+  /** Proposals that exceed the size limit. None of their changes were applied. */
   readonly tooMuch: readonly Proposal[];
 }
 
-/** Lets each proposal decide on the image that the ones before it leave. @param room bytes that may be added */
+/**
+ * Evaluates the proposals in order, each against the image that the previous ones produced. @param
+ * availableBytes how many bytes may be added
+ */
 export function decideAll(group: readonly Proposal[], start: MetadataImage, room: number): Decided {
   const settled: Proposal[] = [];
   const changes: MetadataChange[] = [];
@@ -98,7 +105,7 @@ export function decideAll(group: readonly Proposal[], start: MetadataImage, room
       continue;
     }
     left -= bytes;
-    // Not with `push(...)`: one request may bring more changes than a call can have arguments.
+    // Avoid `push(...)`, because one request can have more changes than the argument limit allows.
     for (const change of decided) changes.push(change);
     for (const text of own) texts.push(text);
     settled.push(proposal);

@@ -1,5 +1,5 @@
-// Decides DeleteTopics: by name, or by id (KIP-516). Codes and messages are Kafka's; unlike Kafka the broker's own topics are refused,
-// because groups and transactions live in them.
+// Validates DeleteTopics requests, by name or by id (KIP-516). Error codes and messages match Kafka's. Unlike
+// Kafka, Moldau does not allow deleting internal topics, because they hold group and transaction state.
 import { errorMessage, ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { MutationQuota } from '../security/quotas/mutation-quotas.ts';
 import type { BrokerSettings } from '../settings/broker-settings.ts';
@@ -7,10 +7,10 @@ import { refusal, SUCCESS, type Outcome } from '../settings/outcome.ts';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage, TopicImage } from '../image/image.ts';
 
-/** One of both is given; as in the request, with null for what is not. */
+/** One topic of the request. Exactly one of the two fields must be non-null. */
 export interface TopicToDelete {
   readonly name: string | null;
-  /** Base64url; null (the zero uuid) when the topic is named. */
+  /** Base64url, or null (the zero UUID) if the topic is identified by name. */
   readonly topicId: string | null;
 }
 
@@ -20,8 +20,8 @@ export interface DeletedTopic extends Outcome {
 }
 
 /**
- * For `MetadataStore.propose`. The answers are in the order of the request.
- * @param context with the quota of the client that asks, if it has one: each partition is counted
+ * A proposal for `MetadataStore.propose`. Results are in request order. Each deleted partition is charged to
+ * `quota`, if there is one.
  */
 export function deleteTopics(
   image: MetadataImage,

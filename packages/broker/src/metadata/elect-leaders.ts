@@ -1,5 +1,7 @@
-// Decides ElectLeaders (KIP-460): the preferred leader of a partition leads again. Replicas share their data, so an unclean election
-// never loses anything, and is only needed where nobody leads.
+// Validates ElectLeaders (KIP-460) and AlterPartitionReassignments (KIP-455) requests.
+//
+// Replicas share their storage, so an unclean election never loses data. It is needed only for a partition
+// without a leader.
 import { errorMessage, ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { refusal, SUCCESS, type Outcome } from '../settings/outcome.ts';
 import type { MetadataChange } from '../image/change.ts';
@@ -8,9 +10,9 @@ import type { MetadataImage, PartitionImage } from '../image/image.ts';
 export const ElectionType = { PREFERRED: 0, UNCLEAN: 1 } as const;
 
 export interface ElectionRequest {
-  /** See `ElectionType`; the handler has refused others. */
+  /** An `ElectionType`. The handler has already rejected other values. */
   readonly electionType: number;
-  /** Null: all partitions of all topics. */
+  /** Null means all partitions of all topics. */
   readonly topicPartitions:
     | readonly { readonly topic: string; readonly partitions: readonly number[] }[]
     | null;
@@ -21,7 +23,10 @@ export interface ElectedTopic {
   readonly partitionResult: readonly (Outcome & { readonly partitionId: number })[];
 }
 
-/** For `MetadataStore.propose`. When all partitions were asked for, those that need no election are left out of their topics, as Kafka does. */
+/**
+ * A proposal for `MetadataStore.propose`. As in Kafka, a request for all partitions omits those that need no
+ * election from the response.
+ */
 export function electLeaders(
   image: MetadataImage,
   { electionType, topicPartitions }: ElectionRequest,

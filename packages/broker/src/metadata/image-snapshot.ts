@@ -1,8 +1,11 @@
-// An image as text and back: the payload of a snapshot frame. Partitions are most of it, so each is a short array:
+// Encodes and decodes an image as JSON, the payload of a snapshot frame. Partitions make up most of it, so
+// each is a compact array:
 //
-//   [leader, leaderEpoch, replicas, isr]      `isr` is left out when it equals `replicas`, as it mostly does
+//   [leader, leaderEpoch, replicas, isr]      `isr` is omitted if it equals `replicas`
 //
-// Must stay true: decode(encode(image)) equals the image, and a text that is not a snapshot is refused, never half read.
+// Invariants:
+// - decode(encode(image)) equals the image.
+// - Invalid input is rejected, never partially decoded.
 import assert from 'node:assert/strict';
 import { DEFAULT_FEATURES } from '../image/features.ts';
 import { aclKey, type AclBinding } from '../image/acl-binding.ts';
@@ -51,20 +54,16 @@ interface SnapshotDocument {
     readonly topic: ConfigRows;
     readonly broker: ConfigRows;
     readonly group: ConfigRows;
-    /** Not in snapshots from before there were any. */
+    /** Absent in older snapshots. */
     readonly clientMetrics?: ConfigRows;
   };
-  /** Not in snapshots from before there were features: the levels of then hold, which are the defaults. */
+  /** Absent in older snapshots, which use the default levels. */
   readonly features?: Readonly<Record<string, number>>;
-  /** Not in snapshots from before runs were counted. */
+  /** This and the following fields are absent in older snapshots. */
   readonly runs?: number;
-  /** Not in snapshots from before there were quotas. */
   readonly clientQuotas?: readonly QuotaRow[];
-  /** Not in snapshots from before there were access rules. */
   readonly acls?: readonly AclBinding[];
-  /** Likewise. */
   readonly scramCredentials?: readonly ScramCredential[];
-  /** Likewise. */
   readonly delegationTokens?: readonly DelegationToken[];
 }
 
@@ -72,10 +71,13 @@ export function encodeSnapshot(image: MetadataImage): Uint8Array {
   return Buffer.concat([...snapshotInPieces(image)]);
 }
 
-/** To make so many characters takes about a millisecond. */
+/** Encoding this many characters takes about 1 ms. */
 const PIECE_LENGTH = 128 * 1024;
 
-/** The same bytes, each piece made when it is asked for: all at once may take half a second. */
+/**
+ * Encodes the snapshot lazily in chunks. Encoding it in one step could block the event loop for half a
+ * second.
+ */
 export function* snapshotInPieces(image: MetadataImage): Generator<Uint8Array> {
   let piece = '';
   for (const text of documentOf(image)) {
@@ -111,7 +113,7 @@ function documentOf(image: MetadataImage): Texts {
   return object(Object.entries(document));
 }
 
-/** @throws Error (AssertionError, SyntaxError) when the text is not a snapshot */
+/** @throws AssertionError or SyntaxError if the payload is not a valid snapshot */
 export function decodeSnapshot(payload: Uint8Array): MetadataImage {
   const document = JSON.parse(Buffer.from(payload).toString('utf8')) as SnapshotDocument;
   assert(Number.isSafeInteger(document.version) && document.version >= 0, 'the snapshot has no version');

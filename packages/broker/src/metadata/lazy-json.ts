@@ -1,6 +1,7 @@
-// JSON that is made as it is read, element by element: whoever writes a large document can let others in between.
+// Lazy JSON encoding, one element at a time, so that the writer of a large document can yield to the event
+// loop.
 
-/** One behind the other they are JSON. */
+/** Fragments that form valid JSON when concatenated. */
 export type Texts = Iterable<string>;
 
 export function value(small: unknown): Texts {

@@ -102,7 +102,7 @@ function check(before: MetadataImage, image: MetadataImage, id: number, comes: b
   const counts = loads(image);
   const own = now.filter(({ leader }) => leader === id).length;
   if (comes) assert.ok(own >= Math.floor(share) && own <= Math.ceil(share), `${own} of ${counts.join()}`);
-  // Who is gone is replaced by one of the other replicas, which may lead much already.
+  // Failover picks among the remaining replicas, which may already be busy.
   assert.ok(Math.max(...counts) <= 2 * (Math.ceil(share) + 1), counts.join());
   const moved = now.filter(({ leader }, index) => leader !== old[index]?.leader).length;
   const led = old.filter(({ leader }) => leader === id).length;

@@ -1,13 +1,14 @@
-// How many partitions each broker leads, and what has to move so that brokers which have just come lead their share.
+// Tracks how many partitions each broker leads, and moves leadership so that new brokers reach the target
+// count.
 //
-//   loads       A 6  B 6  C 0 (new)        share: 12 / 3 = 4
-//   flows       A gives 2, B gives 2, C takes 4
-//   partitions  of each topic as many as make it better spread; then any
+//   loads        A 6  B 6  C 0 (new)        target: 12 / 3 = 4
+//   transfers    A gives 2, B gives 2, C takes 4
+//   partitions   first those that spread a topic more evenly, then any
 //
-// Must stay true: no more moves than that takes.
+// Invariant: no more partitions move than the balancing requires.
 import type { BrokerImage, PartitionImage } from '../image/image.ts';
 
-/** A partition while it is worked out who leads it. */
+/** A partition whose leader is being determined. */
 export interface Led {
   readonly topic: string;
   readonly index: number;
@@ -16,10 +17,13 @@ export interface Led {
   replicas: readonly number[];
 }
 
-/** First those moves that take a topic's partitions from a broker which leads so many more of them than the other. */
+/**
+ * One pass per threshold. A pass moves a partition only if the source leads at least this many more
+ * partitions of the topic than the destination.
+ */
 const SPREAD = [2, 1, -Infinity];
 
-/** How many partitions who gives, and who takes. */
+/** How many partitions each broker gives or takes. */
 interface Flows {
   readonly gives: Map<number, number>;
   readonly takes: Map<number, number>;
@@ -31,7 +35,7 @@ export class LeaderShares {
   readonly #spread = new TopicSpread();
   readonly #share: number;
 
-  /** @param total of all partitions */
+  /** @param total the number of partitions in the cluster */
   constructor(brokers: readonly BrokerImage[], total: number) {
     this.#racks = new Map(brokers.map(({ id, rack }) => [id, rack]));
     this.#loads = new Map(brokers.map(({ id }) => [id, 0]));
@@ -47,12 +51,15 @@ export class LeaderShares {
     this.#spread.add(topic, leader, 1);
   }
 
-  /** It leads its share. */
+  /** Returns true if the broker has reached the target count. */
   isFull(id: number): boolean {
     return this.#of(id) >= Math.ceil(this.#share);
   }
 
-  /** Who should lead one more partition of the topic: of those who have not got their share yet, who leads fewest of it. */
+  /**
+   * Picks the leader for one more partition of the topic. Among brokers below the target, it prefers the one
+   * that leads the fewest partitions of that topic.
+   */
   choose(topic: string, ids: readonly number[]): number {
     const below = ids.filter((id) => !this.isFull(id));
     return below.length > 0
@@ -60,7 +67,7 @@ export class LeaderShares {
       : first(ids, (id) => -this.#of(id));
   }
 
-  /** Changes in `led` what has to change for `newcomers` to lead their share. */
+  /** Updates `assignments` in place so that each of `newcomers` leads the target count. */
   giveTo(newcomers: readonly number[], led: readonly Led[]): void {
     const flows = this.#flows(newcomers);
     if (flows.takes.size === 0) return;
@@ -104,7 +111,10 @@ export class LeaderShares {
     return flows;
   }
 
-  /** The replicas with another as the leader. Who makes place for it: one that is gone, one of the same rack, or else the leader of before. */
+  /**
+   * Returns the replica list with `next` as the preferred leader. If `next` is not a replica, it replaces an
+   * absent broker, else one in its rack, else the previous leader.
+   */
   #withLeader({ replicas, leader }: Led, next: number): readonly number[] {
     if (replicas.includes(next)) return ledFirst(replicas, next);
     const rack = this.#racks.get(next);
@@ -120,12 +130,12 @@ export class LeaderShares {
   }
 }
 
-/** The same replicas, with that one as the preferred leader. */
+/** Returns the replicas with `leader` moved to the front. */
 export function ledFirst(replicas: readonly number[], leader: number): readonly number[] {
   return leader === replicas[0] ? replicas : [leader, ...replicas.filter((id) => id !== leader)];
 }
 
-/** How many partitions of each topic each broker leads. */
+/** Counts the partitions that each broker leads, per topic. */
 class TopicSpread {
   readonly #counts = new Map<string, Map<number, number>>();
 
@@ -139,7 +149,7 @@ class TopicSpread {
   }
 }
 
-/** The first of those with the highest rank. */
+/** Returns the first id with the highest rank. */
 function first(ids: Iterable<number>, rank: (id: number) => number): number {
   let best = -1;
   let highest = -Infinity;

@@ -1,10 +1,10 @@
-// The metadata seam: who keeps the changes and in which order everyone sees them.
+// The interface of a metadata store, which makes changes durable and publishes them in order.
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage } from '../image/image.ts';
 
 /**
- * Told of a new image, and of the one before.
- * @param topics the names of those that the changes were about: what is done for an image must not go through all topics
+ * Called with each new image and the previous one.
+ * @param topics the names of the changed topics, so that a listener need not scan all topics
  */
 export type MetadataListener = (
   image: MetadataImage,
@@ -13,13 +13,14 @@ export type MetadataListener = (
 ) => void;
 
 export interface MetadataStore {
-  /** The image of now: everything in it is durable. */
+  /** The current image. Everything in it is durable. */
   readonly image: MetadataImage;
   /**
-   * Decides on the newest image, makes the changes durable and publishes the next image, all of them or none. `decide` is synchronous and may run
-   * again if another change came first; it returns the changes and what to answer.
-   * @returns what `decide` answered, once the changes are durable and every subscriber has been called
-   * @throws MetadataError when they could not be made durable
+   * Atomically applies the changes that `decide` returns for the latest image: it makes them durable, then
+   * publishes the next image. `decide` must be synchronous. It may run again if another change is committed
+   * first.
+   * @returns the response from `decide`, after the changes are durable and all subscribers have been called
+   * @throws MetadataError if the changes could not be made durable
    */
   propose<Answer>(
     decide: (image: MetadataImage) => {
@@ -27,17 +28,17 @@ export interface MetadataStore {
       readonly answer: Answer;
     },
   ): Promise<Answer>;
-  /** Calls `listener` after each publication. Returns what ends that. */
+  /** Calls `listener` after each new image. Returns a function that unsubscribes. */
   subscribe(listener: MetadataListener): () => void;
   close(): Promise<void>;
 }
 
 /**
- * - `FULL`         there is as much metadata as there may be; what takes some away is possible
- * - `UNAVAILABLE`  the change could not be stored; it may be tried again
- * - `CORRUPT`      what is stored cannot be read; the message says where, nothing was changed
- * - `UNFINISHED`   a migration has brought a part: it has to end before a broker can start
- * - `CLOSED`       the store was closed
+ * - `FULL`: the size limit is reached. Removals are still possible.
+ * - `UNAVAILABLE`: the change could not be stored. It may be retried.
+ * - `CORRUPT`: the stored metadata is unreadable. The message gives the location, and nothing was changed.
+ * - `UNFINISHED`: a migration is incomplete and must finish before a broker can start.
+ * - `CLOSED`: the metadata store is closed.
  */
 export type MetadataErrorCode = 'FULL' | 'UNAVAILABLE' | 'CORRUPT' | 'UNFINISHED' | 'CLOSED';
 

@@ -1,4 +1,4 @@
-// The first brokers that start with a storage make the cluster: they give it its id.
+// Creates the cluster id when brokers first start on empty storage, and generates topic ids.
 import type { Random } from '@moldau/runtime';
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage } from '../image/image.ts';
@@ -7,7 +7,11 @@ import { newClusterId } from './new-id.ts';
 
 type ClusterCreated = Extract<MetadataChange, { kind: 'cluster-created' }>;
 
-/** What makes the cluster, if it is not there yet. @throws MetadataError `UNFINISHED`: there are topics without a cluster, which a migration brought */
+/**
+ * Returns the change that creates the cluster, or nothing if it already exists.
+ * @throws MetadataError `UNFINISHED` if there are topics but no cluster id, which means that a migration is
+ *   incomplete
+ */
 export function newCluster(image: MetadataImage, random: Random): readonly ClusterCreated[] {
   if (image.clusterId !== '') return [];
   if (image.topics.size === 0) return [{ kind: 'cluster-created', clusterId: newClusterId(random) }];

@@ -1,4 +1,4 @@
-// Ids of clusters and topics: 16 random bytes, as base64url without padding, which is how Kafka writes its uuids.
+// Cluster and topic ids: 16 random bytes as unpadded base64url, which is Kafka's UUID format.
 import type { Random } from '@moldau/runtime';
 
 const UUID_BYTES = 16;
@@ -7,7 +7,10 @@ export function newClusterId(random: Random): string {
   return newUuid(random);
 }
 
-/** An id for a new topic that no topic has had: never one of Kafka's reserved uuids (zero, one), nor one that begins with a dash, which tools take for a flag. */
+/**
+ * Returns a random topic id. It is never one of Kafka's reserved UUIDs (zero, one), and never starts with a
+ * dash, which tools would parse as a flag.
+ */
 export function newTopicId(random: Random): string {
   return newUuid(random);
 }

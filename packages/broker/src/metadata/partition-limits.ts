@@ -1,4 +1,5 @@
-// How many partitions there may be: each costs memory and metadata, so there is an end, and beyond it is an answer.
+// Limits the number of partitions, because each one uses memory and metadata space. Exceeding a limit returns
+// POLICY_VIOLATION.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { affordablePartitions } from '../fairness/memory-plan.ts';
 import type { BrokerSettings } from '../settings/broker-settings.ts';
@@ -6,7 +7,7 @@ import { refusal, type Outcome } from '../settings/outcome.ts';
 import type { MetadataImage } from '../image/image.ts';
 import { INTERNAL_TOPICS } from '../settings/internal-topics.ts';
 
-/** Why one request may not ask for so many. */
+/** Returns an error if one request asks for too many partitions. */
 export function tooManyPartitions(asked: number, settings: BrokerSettings): Outcome | undefined {
   const limit = settings.maxPartitionsPerRequest;
   return asked <= limit
@@ -17,25 +18,28 @@ export function tooManyPartitions(asked: number, settings: BrokerSettings): Outc
       );
 }
 
-/** Counts what one request adds. */
+/** Tracks the partitions that one request adds. */
 export class PartitionLimits {
   readonly #settings: BrokerSettings;
   readonly #affordable: number;
   #partitions: number;
 
-  /** @param affordable how many there is memory for */
+  /** @param memoryLimit the number of partitions that fit in the memory budget */
   constructor(image: MetadataImage, settings: BrokerSettings, affordable: number = affordablePartitions()) {
     this.#affordable = affordable;
     this.#settings = settings;
     this.#partitions = image.partitionsByLeader.values().reduce((sum, count) => sum + count, 0);
   }
 
-  /** Whether one request may ask for so many at all. */
+  /** Returns an error if one request asks for too many partitions. */
   requestProblem(asked: number): Outcome | undefined {
     return tooManyPartitions(asked, this.#settings);
   }
 
-  /** Why `more` cannot be added. The broker's own topics always can: whoever used up the limit must not keep others from groups and transactions. */
+  /**
+   * Returns an error if `count` more partitions would exceed the cluster limit. Internal topics are exempt,
+   * so that groups and transactions keep working at the limit.
+   */
   problem(topic: string, more: number): Outcome | undefined {
     const { maxPartitions } = this.#settings;
     const limit = Math.min(maxPartitions, this.#affordable);

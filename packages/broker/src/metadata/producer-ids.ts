@@ -1,8 +1,8 @@
-// Producer ids: unique for ever, given out from blocks that are reserved durably before the first id of them is used. An id that was reserved and not
-// given when the broker stopped is never given.
+// Allocates producer ids that are never reused. Ids come from blocks, and each block is reserved durably
+// before its first id is used. Ids left in a block at shutdown are skipped.
 import type { MetadataStore } from './metadata-store.ts';
 
-/** Ids reserved at a time, as Kafka does. */
+/** The same block size as Kafka's. */
 export const PRODUCER_ID_BLOCK = 1000;
 
 export class ProducerIds {
@@ -15,17 +15,17 @@ export class ProducerIds {
     this.#metadata = metadata;
   }
 
-  /** An id that nobody had before; undefined when none is at hand, and more are being reserved then. */
+  /** Returns a new id. If the block is exhausted, it starts reserving the next one and returns undefined. */
   take(): number | undefined {
     if (this.#next < this.#end) return this.#next++;
-    // Whoever waits for the reservation hears of its failure.
+    // Callers that await reserve() receive the error.
     this.reserve().catch(() => {});
     return undefined;
   }
 
   /**
-   * Resolves when an id is at hand.
-   * @throws MetadataError when no block could be reserved
+   * Resolves when an id is available.
+   * @throws MetadataError if no block could be reserved
    */
   reserve(): Promise<void> {
     if (this.#next < this.#end) return Promise.resolve();

@@ -1,5 +1,5 @@
-// The image that everyone reads, and who is told when the next one takes its place: the part of a metadata store that does not depend on where it
-// keeps the changes.
+// Holds the current image and notifies listeners of new ones. Every metadata store uses it, whatever its
+// storage.
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage } from '../image/image.ts';
 import type { MetadataListener } from './metadata-store.ts';
@@ -9,7 +9,9 @@ export class PublishedImage {
   readonly #onBroken: (error: unknown) => void;
   #image: MetadataImage;
 
-  /** @param onBroken a listener threw: what it keeps is behind the image for good */
+  /**
+   * @param onListenerError called if a listener throws, which leaves that listener's state permanently stale
+   */
   constructor(image: MetadataImage, onBroken: (error: unknown) => void) {
     this.#image = image;
     this.#onBroken = onBroken;
@@ -26,7 +28,7 @@ export class PublishedImage {
     };
   }
 
-  /** @param topics the names of those that are different */
+  /** @param topics the names of the changed topics */
   publish(image: MetadataImage, topics: ReadonlySet<string>): void {
     const previous = this.#image;
     this.#image = image;
@@ -40,7 +42,7 @@ export class PublishedImage {
   }
 }
 
-/** The names of the topics that the changes are about. */
+/** Returns the names of the topics that the changes affect. */
 export function topicsOf(changes: readonly MetadataChange[]): ReadonlySet<string> {
   const topics = new Set<string>();
   for (const change of changes) {

@@ -1,11 +1,12 @@
-// Decides AlterPartitionReassignments (KIP-455): a partition gets other replicas. Brokers of one process share the data, so the new
-// replicas have it all and are in sync: a reassignment is over when it has been decided, and there is never one to cancel.
+// Validates AlterPartitionReassignments requests (KIP-455). Brokers share their storage, so new replicas are
+// in sync immediately. A reassignment completes as soon as it is committed, and there is never one to cancel.
 //
-//   replicas 0 1, led by 0   -- to 1 2 -->   replicas 1 2, led by 1, the leader epoch grows
-//                            -- to 2 0 -->   replicas 2 0, led by 0 as before; ElectLeaders moves it to the preferred 2
+//   replicas 0 1, leader 0   -- to 1 2 -->   replicas 1 2, leader 1, new leader epoch
+//                            -- to 2 0 -->   replicas 2 0, leader 0; ElectLeaders moves it to 2
 //
-// Must stay true: as in Kafka the leader stays when it is among the new replicas, and the leader epoch grows when the leader changes or any
-// replica goes.
+// Invariants, as in Kafka:
+// - The leader stays if it is among the new replicas.
+// - The leader epoch increases if the leader changes or any replica is removed.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { refusal, SUCCESS, type Outcome } from '../settings/outcome.ts';
 import type { MetadataChange } from '../image/change.ts';
@@ -13,13 +14,13 @@ import type { MetadataImage, PartitionImage } from '../image/image.ts';
 import { manualAssignmentProblem } from './replica-placement.ts';
 
 export interface ReassignmentRequest {
-  /** False: the number of replicas must stay (KIP-860). */
+  /** If false, the replication factor must not change (KIP-860). */
   readonly allowReplicationFactorChange: boolean;
   readonly topics: readonly {
     readonly name: string;
     readonly partitions: readonly {
       readonly partitionIndex: number;
-      /** Null: cancel what is under way. */
+      /** Null cancels a reassignment in progress. */
       readonly replicas: readonly number[] | null;
     }[];
   }[];
@@ -30,7 +31,10 @@ export interface ReassignedTopic {
   readonly partitions: readonly (Outcome & { readonly partitionIndex: number })[];
 }
 
-/** For `MetadataStore.propose`. Each partition succeeds or fails by itself; of one that is named twice, what comes later is decided on what comes first. */
+/**
+ * A proposal for `MetadataStore.propose`. Partitions succeed or fail independently. If a partition is listed
+ * twice, the second entry applies to the result of the first.
+ */
 export function reassignPartitions(
   image: MetadataImage,
   { topics, allowReplicationFactorChange }: ReassignmentRequest,

@@ -1,11 +1,12 @@
-// Replaces brokers that are gone for good in replica lists.
+// Replaces permanently removed brokers in replica lists.
 //
 // All brokers share the same data, so a replica is only a broker that may become leader, and replacing one
-// moves no data. The substitute comes from the rack with the fewest replicas of the partition. Among those it
-// is the broker with the fewest replicas overall.
+// moves no data. The substitute comes from the rack with the fewest replicas of the partition. Within that
+// rack, it is the broker with the fewest replicas overall.
 //
-// Invariants: leaders and leader epochs do not change. The replication factor does not change: without a
-// substitute, the absent broker stays in the list.
+// Invariants:
+// - Leaders and leader epochs do not change.
+// - The replication factor does not change. Without a substitute, the absent broker stays in the list.
 import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage } from '../image/image.ts';
 

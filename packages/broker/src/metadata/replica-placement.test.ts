@@ -4,7 +4,7 @@ import { applyChanges, emptyImage } from '../image/apply-change.ts';
 import type { PartitionImage } from '../image/image.ts';
 import { ReplicaPlacer } from './replica-placement.ts';
 
-/** Places partitions on brokers with these racks, whose ids count from 0. */
+/** Places partitions on brokers 0, 1, ... that are in these racks. */
 const place = (
   racks: readonly (string | null)[],
   count: number,

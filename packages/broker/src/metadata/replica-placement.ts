@@ -1,20 +1,22 @@
-// Which brokers a new partition lives on: its replicas, the first of which is its preferred leader.
+// Chooses the replicas of new partitions. The first replica is the preferred leader.
 //
-//   brokers 0 1 2, three replicas:   partition 0: 0 1 2     1: 1 2 0     2: 2 0 1     3: 0 2 1     4: 1 0 2 ...
+//   brokers 0 1 2, three replicas:   partition 0: 0 1 2   1: 1 2 0   2: 2 0 1   3: 0 2 1   4: 1 0 2 ...
 //
-// Leaders go round, beginning with the broker that leads least, so that each of N brokers leads its share over all topics. Followers
-// go round too, and are shifted with every round, so that what a lost leader led is spread over all the others.
+// Leaders are assigned round-robin, starting with the broker that leads the fewest partitions, which balances
+// leadership across all topics. Followers are also assigned round-robin, with a shift in each round, so that
+// a failed broker's partitions spread over all the others.
 //
-// Brokers that say where they are (`broker.rack`) are taken in an order in which racks alternate, and a follower comes from the rack that has fewest
-// replicas yet: with as many replicas as racks, each rack has one.
+// With `broker.rack`, brokers are ordered so that racks alternate, and each follower comes from the rack with
+// the fewest replicas so far. If the replication factor equals the number of racks, each rack gets one
+// replica.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { refusal, type Outcome } from '../settings/outcome.ts';
 import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.ts';
 
-/** Places the partitions of one request; what it has placed already counts for the next. */
+/** Places the partitions of one request. Each placement takes the earlier ones into account. */
 export class ReplicaPlacer {
   readonly #brokers: readonly BrokerImage[];
-  /** Partitions by their preferred leader. */
+  /** Partition counts by preferred leader. */
   readonly #led: Map<number, number>;
 
   constructor(image: MetadataImage) {
@@ -26,7 +28,7 @@ export class ReplicaPlacer {
     return this.#brokers.length;
   }
 
-  /** Partitions from index `from` on, or why they cannot be placed. */
+  /** Places `count` partitions, starting at index `from`. Returns an error if there are too few brokers. */
   place(count: number, replicationFactor: number, from = 0): readonly PartitionImage[] | Outcome {
     const size = this.#brokers.length;
     if (replicationFactor > size) {
@@ -49,7 +51,7 @@ export class ReplicaPlacer {
   }
 }
 
-/** By id, but one of each rack after the other. Brokers that do not say where they are count as one rack. */
+/** Orders brokers by id while alternating between racks. Brokers without a rack count as one rack. */
 export function alternatingRacks(brokers: readonly BrokerImage[]): readonly BrokerImage[] {
   const racks = new Map<string | null, BrokerImage[]>();
   for (const broker of brokers.toSorted((a, b) => a.id - b.id)) {
@@ -61,7 +63,11 @@ export function alternatingRacks(brokers: readonly BrokerImage[]): readonly Brok
   ).flat();
 }
 
-/** `leader`, and followers for it. @param brokers as `alternatingRacks` gives them. @param index of the partition: what a leader leads is followed by all others in turn */
+/**
+ * Returns `leader` followed by its followers.
+ * @param brokers in the order of `alternatingRacks`
+ * @param index the partition index, which rotates the choice of followers
+ */
 export function replicasLedBy(
   brokers: readonly BrokerImage[],
   leader: number,
@@ -89,7 +95,10 @@ export function replicasLedBy(
   return replicas.map(({ id }) => id);
 }
 
-/** Whether the replicas that a client names may be those of a partition. @param replicationFactor of the topic's other partitions */
+/**
+ * Returns an error if a manual replica assignment is invalid. @param replicationFactor that of the topic's
+ * other partitions
+ */
 export function manualAssignmentProblem(
   image: MetadataImage,
   replicas: readonly number[],
@@ -117,7 +126,7 @@ export function manualAssignmentProblem(
   return undefined;
 }
 
-/** A partition nobody has led yet. */
+/** Returns the initial state of a partition. */
 export function newPartition(replicas: readonly number[]): PartitionImage {
   return { leader: replicas[0] as number, leaderEpoch: 0, replicas, isr: replicas };
 }

@@ -1,4 +1,5 @@
-// DeleteTopics, CreatePartitions and ElectLeaders, with codes and messages as a Kafka 4.3.1 broker gave them.
+// Tests DeleteTopics, CreatePartitions and ElectLeaders. The expected error codes and messages were recorded
+// from Kafka 4.3.1.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode, errorMessage } from '@moldau/protocol/generated/errors.ts';

@@ -1,12 +1,12 @@
-// Decides UnregisterBroker: a broker that is gone for good is forgotten.
+// Validates UnregisterBroker requests, which permanently remove a stopped broker.
 //
-//   it runs                    -> refused: a running broker would be back at once
-//   it is gone, but remembered -> its configs are deleted, and running brokers replace it in replica lists.
-//                                 Where none is left to do so, the replication factor shrinks.
-//   nothing remembers it       -> BROKER_ID_NOT_REGISTERED
+// - A running broker is rejected, because it would register again immediately.
+// - For a stopped broker, its configs are deleted and running brokers replace it in replica lists. If no
+//   broker can replace it, the replication factor shrinks.
+// - A broker that the metadata does not mention gets BROKER_ID_NOT_REGISTERED.
 //
-// A broker leaves the list of brokers by itself when a run begins without it (brokers-for-run.ts); what is left of it until it is
-// unregistered waits for its return.
+// A stopped broker leaves the live broker list automatically (`brokersForRun`). Its replicas and configs
+// remain until it returns or is unregistered.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { refusal, SUCCESS, type Outcome } from '../settings/outcome.ts';
 import { applyChanges } from '../image/apply-change.ts';
@@ -14,7 +14,7 @@ import type { MetadataChange } from '../image/change.ts';
 import type { MetadataImage } from '../image/image.ts';
 import { replaceReplicas } from './replace-replicas.ts';
 
-/** For `MetadataStore.propose`. */
+/** A proposal for `MetadataStore.propose`. */
 export function unregisterBroker(
   image: MetadataImage,
   brokerId: number,
@@ -43,7 +43,7 @@ function withoutReplica(image: MetadataImage, brokerId: number): MetadataChange[
     for (const [index, partition] of partitions.entries()) {
       const replicas = partition.replicas.filter((id) => id !== brokerId);
       if (replicas.length === partition.replicas.length || replicas.length === 0) continue;
-      // The leader epoch grows with the set of replicas, as in a reassignment.
+      // Removing a replica bumps the leader epoch, as in a reassignment.
       const state = {
         ...partition,
         leaderEpoch: partition.leaderEpoch + 1,

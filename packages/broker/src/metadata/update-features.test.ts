@@ -1,4 +1,4 @@
-// Texts as a Kafka 4.3.1 broker gave them, but for the levels of metadata.version, which start at 30 here.
+// The expected messages were recorded from Kafka 4.3.1, except that metadata.version starts at 30 here.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';

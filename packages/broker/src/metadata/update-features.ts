@@ -1,9 +1,9 @@
-// Decides UpdateFeatures (KIP-584): the finalized levels of features go up, or down where the client has said that they may. All of a
-// request's updates succeed or none; codes, messages and the order of the checks are Kafka's.
+// Validates UpdateFeatures requests (KIP-584). A request's updates succeed or fail together. Error codes,
+// messages and the order of the checks match Kafka's.
 //
-//   upgrade           to a higher level, or the same
-//   safe downgrade    to a lower level that loses nothing
-//   unsafe downgrade  to a lower level, whatever is lost; no feature here has any such level
+//   upgrade           to the same or a higher level
+//   safe downgrade    to a lower level without losing metadata
+//   unsafe downgrade  to a lower level even if metadata is lost; no feature here needs this
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { refusal, SUCCESS, type Outcome } from '../settings/outcome.ts';
 import type { MetadataChange } from '../image/change.ts';
@@ -15,13 +15,13 @@ const UPGRADE_TYPES: ReadonlySet<number> = new Set(Object.values(UpgradeType));
 
 export interface FeatureUpdate {
   readonly feature: string;
-  /** The level to finalize; 0 takes the feature out. */
+  /** The level to finalize. Level 0 removes the feature. */
   readonly maxVersionLevel: number;
   /** See `UpgradeType`. */
   readonly upgradeType: number;
 }
 
-/** For `MetadataStore.propose`. Of a feature that is named twice, the last update counts. */
+/** A proposal for `MetadataStore.propose`. If a feature is listed twice, the last update wins. */
 export function updateFeatures(
   image: MetadataImage,
   updates: readonly FeatureUpdate[],
@@ -71,7 +71,7 @@ function updateProblem(
       : `Feature ${feature} not found.`;
   }
   const { minVersion, maxVersion } = supported;
-  // Level 0 means without the feature, which every broker can do; but there is no metadata without a version.
+  // Every broker supports level 0 (disabled), except for metadata.version.
   const without = level === 0 && feature !== METADATA_VERSION;
   if (!without && (level < minVersion || level > maxVersion)) {
     return `Local controller ${brokerId} only supports versions ${minVersion}-${maxVersion}`;

@@ -1,16 +1,21 @@
-// The metadata of one cluster as changes that make them those of another, in two steps: the logs need topics, and the rest comes when they are whole.
+// Copies the metadata in two steps around the logs.
 //
-//   topics            with their ids and epochs, without leaders: who leads is decided by the brokers that start
-//   ... the logs are copied, and checked ...
-//   all the rest      settings, access rules, quotas, users, producer ids, and last the cluster's id
+// 1. Topics are created first, with their IDs and epochs but without leaders. Brokers assign leaders at
+//    startup.
+// 2. After the logs are copied and verified, the configs, ACLs, quotas, users and producer IDs follow. The
+//    cluster ID is last.
 //
-// Must stay true: a cluster that has topics and no id is one into which a migration has not ended: no broker starts with it.
+// Invariants: topics without a cluster ID indicate an unfinished migration, and no broker starts on such a
+// target.
 import type { ConfigResource, MetadataChange } from '../image/change.ts';
 import type { ConfigOverrides, MetadataImage, PartitionImage } from '../image/image.ts';
 
 const NO_LEADER = -1;
 
-/** What is missing in the target: topics, or, when the source was in use since they were made, newer epochs. */
+/**
+ * Returns changes that create the missing topics, or that update epochs if the source has been used since an
+ * earlier attempt.
+ */
 export function topicsToBring(image: MetadataImage, target: MetadataImage): MetadataChange[] {
   return [...image.topics.values()].flatMap(({ name, id, internal, partitions }): MetadataChange[] => {
     const states = partitions.map(withoutLeader);
@@ -25,12 +30,12 @@ export function topicsToBring(image: MetadataImage, target: MetadataImage): Meta
   });
 }
 
-/** Keeps the replicas, and so the replication factor. Ids that the target lacks are replaced later. */
+/** Keeps the replicas, and so the replication factor. Broker IDs that the target lacks are replaced later. */
 function withoutLeader({ leaderEpoch, replicas }: PartitionImage): PartitionImage {
   return { leader: NO_LEADER, leaderEpoch, replicas, isr: [] };
 }
 
-/** Everything but the topics. */
+/** Returns the changes for everything except topics. */
 export function restToBring(image: MetadataImage, target: MetadataImage): MetadataChange[] {
   const levels = new Map([
     ...Array.from(target.features.keys(), (name) => [name, 0] as const),

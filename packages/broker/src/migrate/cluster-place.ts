@@ -1,6 +1,7 @@
-// A cluster as one side of a migration: its tables and its bucket, without taking part in it. All of its processes have stopped.
+// Opens a stopped cluster's database and bucket as the source or target of a migration, without joining the
+// cluster.
 //
-// Imported when a cluster is asked for: the libraries for PostgreSQL and the object store come with it.
+// This module is imported on demand, because it loads the PostgreSQL and object storage libraries.
 import { openBucket, type BucketOptions } from '@moldau/runtime/node/open-bucket.ts';
 import { admitToBucket } from '../cluster-ownership.ts';
 import type { Database, Statement } from '../database/database.ts';
@@ -22,7 +23,7 @@ export interface ClusterPlaceOptions extends BucketOptions {
   readonly onFatal: (reason: Error) => void;
 }
 
-/** Only paces the wait after a restart of PostgreSQL. */
+/** Used only for the wait after a restart of PostgreSQL. */
 const OWNERSHIP_INTERVAL_MS = 6000;
 
 const ALIVE: Statement = {
@@ -30,7 +31,7 @@ const ALIVE: Statement = {
   text: 'select host, broker_ids as "brokerIds" from sessions where lease_end > clock_timestamp() order by broker_ids',
 };
 
-/** @throws MigrateError, ClusterError, DatabaseError, ObjectStoreError, MetadataError (rejects) */
+/** @throws MigrateError, ClusterError, DatabaseError, ObjectStoreError or MetadataError */
 export async function openClusterPlace(options: ClusterPlaceOptions): Promise<Place> {
   const { clock, random, logger } = options;
   const undo = new Undo(logger);

@@ -1,11 +1,12 @@
-// One partition, from the log that has it to one of another engine: every batch byte for byte, at its offset and with its epoch.
+// Copies one partition to another engine. Every batch keeps its bytes, offset and leader epoch.
 //
-//   source            [ 40..44 ]      [ 50..59 ][ 60 ]           start 42, compacted
-//   target   [ empty ][ 40..44 ][ e ][ 50..59 ][ 60 ]            then everything before 42 is deleted
+//   source            [ 40..44 ]      [ 50..59 ][ 60 ]       compacted, start offset 42
+//   target   [ empty ][ 40..44 ][ e ][ 50..59 ][ 60 ]        then everything before 42 is deleted
 //
-// Engines want logs without gaps, so there are batches without records where compaction has left one. An interrupted copy goes on where the target ends.
+// Appends must be contiguous, so compaction gaps are filled with empty batches. An interrupted copy resumes
+// at the target's end offset.
 //
-// Must stay true: nobody writes to the source, and nobody but this to the target.
+// Invariants: nothing else writes to the source or the target during the copy.
 import type { EpochEntry } from '../log/leader-epochs.ts';
 import { emptyBatches } from '../log/empty-batches.ts';
 import type { AppendedBatch, PartitionLog } from '../log/partition-log.ts';
@@ -13,10 +14,10 @@ import type { Partition } from '../partition/partition.ts';
 import { MigrateError } from './migrate-error.ts';
 import { epochsOf, readBatches } from './read-batches.ts';
 
-/** What may be in memory of one partition before it is durable. */
+/** The maximum size of a partition's batches that are not yet durable. */
 const UNDER_WAY_BYTES = 16 * 1024 * 1024;
 
-/** @throws LogError, MigrateError (rejects) */
+/** @throws LogError or MigrateError */
 export async function copyPartition(
   source: PartitionLog,
   target: Partition,
@@ -48,7 +49,10 @@ export async function copyPartition(
   if (source.startOffset > log.startOffset) await log.deleteBefore(source.startOffset);
 }
 
-/** The epoch at an offset, and where it ends. What lies before the first one is deleted in the end. */
+/**
+ * Returns the epoch at `offset` and its end offset. Offsets before the first epoch use that epoch, as they
+ * are deleted afterwards.
+ */
 function epochAt(epochs: readonly EpochEntry[], offset: number): { epoch: number; end: number } {
   const next = epochs.findIndex(({ startOffset }, i) => i > 0 && startOffset > offset);
   const current = next === -1 ? epochs.at(-1) : epochs[next - 1];

@@ -1,10 +1,10 @@
-// Why a migration ended. What was copied until then stays, so that the next one goes on there.
+// The errors of `moldau migrate`. Copied data is kept, so that the next attempt resumes.
 
 /**
- * - `IN_USE`     brokers run with one of the sides
- * - `SOURCE`     there is nothing to migrate, or it changed meanwhile
- * - `TARGET`     where it should go is something else, or it takes no more
- * - `DIFFERENT`  what was copied is not what the source has
+ * - `IN_USE`: brokers are running on the source or the target.
+ * - `SOURCE`: the source is empty or changed during the migration.
+ * - `TARGET`: the target holds other data or cannot be written.
+ * - `DIFFERENT`: the copy does not match the source.
  */
 export type MigrateErrorCode = 'IN_USE' | 'SOURCE' | 'TARGET' | 'DIFFERENT';
 

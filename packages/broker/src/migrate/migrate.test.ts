@@ -1,4 +1,4 @@
-// From a data folder into a cluster and back: in simulation, and once with a real PostgreSQL and a real object store.
+// Migrates from a data directory to a cluster and back, in simulation and once with real services.
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
@@ -33,7 +33,10 @@ import {
 
 const SOURCE = '/moldau/data';
 
-/** A folder with all that logs can have: gaps, epochs, a moved start, transactions that ended and one that did not. */
+/**
+ * Creates a data directory with offset gaps, several epochs, an advanced start offset, and aborted and open
+ * transactions.
+ */
 async function folderWithEverything(): Promise<SimulatedDisk> {
   const disk = new SimulatedDisk();
   const kafka = new KafkaFolder(disk);
@@ -274,7 +277,7 @@ it(
   },
 );
 
-/** A record more in the first partition. */
+/** Appends one record to partition 0. */
 async function append(open: () => Promise<Place>, topic: string): Promise<void> {
   const { logs, metadata, close } = await open();
   const { id, partitions } = metadata.image.topics.get(topic)!;
@@ -288,7 +291,7 @@ async function append(open: () => Promise<Place>, topic: string): Promise<void> 
   await close();
 }
 
-/** What the start of a broker does with it. */
+/** Does what a broker does with the storage at startup. */
 async function startWith(open: () => Promise<Place>): Promise<MetadataImage> {
   const storage = (await open()) as Storage;
   try {
@@ -307,7 +310,7 @@ function go(
   return migrate({ settings: defaultSettings(), clock: scheduler.clock, ...places, ...more });
 }
 
-/** What an administrator has set. */
+/** Adds configs, a quota, an ACL and a SCRAM user. */
 async function setUp(open: () => Promise<Place>): Promise<void> {
   const place = await open();
   const acl = {

@@ -1,10 +1,12 @@
-// `moldau migrate`: all that one engine keeps becomes another's, in either direction, and nobody notices but by the address.
+// `moldau migrate` moves all data between the local and cluster engines, in either direction. Clients see
+// only a new address.
 //
-//   topics (bring-metadata.ts) -> every partition (copy-partition.ts) -> both sides read again and compared -> the rest of the metadata
+// It creates the topics, copies every partition, rereads and compares both sides, and then copies the
+// remaining metadata. An interrupted migration resumes when it is run again with the same source.
 //
-// It may end at any moment, and goes on where it was when it is called again with the same source. Until it has ended no broker starts with the target.
-//
-// Must stay true: nothing of the source is changed but what any start changes; the target is a cluster only when all of it is known to be there.
+// Invariants:
+// - The source changes only as it would in a normal startup.
+// - No broker starts on the target until the migration has been verified and completed.
 import type { Clock } from '@moldau/runtime';
 import { CommittedGroups } from '../adopt/committed-groups.ts';
 import type { MetadataImage, TopicImage } from '../image/image.ts';
@@ -20,19 +22,19 @@ import { copyPartition } from './copy-partition.ts';
 import { MigrateError } from './migrate-error.ts';
 import { digestOf } from './partition-digest.ts';
 
-/** Most of what a small partition costs is waiting. */
+/** Copying a small partition is mostly waiting, so several are copied concurrently. */
 const PARTITIONS_AT_ONCE = 8;
 
 export type Place = Pick<Storage, 'metadata' | 'logs' | 'close'>;
 
 export interface MigrateOptions {
-  /** Opens what is to be migrated; nobody else uses it meanwhile. */
+  /** Opens the source, which must not be in use. */
   readonly from: () => Promise<Place>;
-  /** Opens where it goes. Called twice: what is compared is what another start finds. */
+  /** Opens the target. Called twice, so that verification sees the data as a fresh startup would. */
   readonly to: () => Promise<Place>;
   readonly settings: BrokerSettings;
   readonly clock: Clock;
-  /** Gets told of how far it is, often. */
+  /** Called frequently with the progress. */
   readonly onProgress?: (progress: MigrateProgress) => void;
 }
 
@@ -50,7 +52,7 @@ export interface MigratedPartition {
   readonly startOffset: number;
   readonly endOffset: number;
   readonly bytes: number;
-  /** SHA-256 of what both sides have: partition-digest.ts. */
+  /** The SHA-256 digest on which both sides agree. */
   readonly checksum: string;
 }
 
@@ -58,11 +60,14 @@ export interface MigrateReport {
   readonly clusterId: string;
   readonly topics: number;
   readonly partitions: readonly MigratedPartition[];
-  /** Groups with committed offsets. */
+  /** The number of groups with committed offsets. */
   readonly groups: number;
 }
 
-/** @throws MigrateError, MetadataError, LogError, and what opening throws (rejects): the next one goes on */
+/**
+ * @throws MigrateError, MetadataError, LogError, or an error from opening either side. Running it again
+ *   resumes.
+ */
 export async function migrate(options: MigrateOptions): Promise<MigrateReport> {
   const from = await options.from();
   try {
@@ -149,12 +154,12 @@ class Migration {
   async #open({ logs }: Place, id: PartitionId): Promise<Partition> {
     const { settings, clock } = this.#options;
     const config = topicConfigOf(this.#image, settings, id.topic);
-    // Nothing goes while it is copied and compared.
+    // Disable retention and compaction during the copy and the comparison.
     const log = { ...config.log, deletes: false, compacts: false };
     const partition = new Partition(id, { ...config, log }, clock);
     const { leaderEpoch } = this.#image.topics.get(id.topic)!.partitions[id.partition]!;
     const open = () => logs.open(id, log, partition.observer, leaderEpoch);
-    // The last statement of an interrupted migration has the same epoch, and may arrive only now.
+    // The last statement of an interrupted migration has the same epoch and may arrive only now.
     const opened = await open().catch((error: unknown) => {
       if (error instanceof LogError && error.code === 'FENCED') return open();
       throw error;
@@ -170,7 +175,10 @@ class Migration {
   }
 }
 
-/** Nothing, or a part of the same. @throws MigrateError */
+/**
+ * The target must be empty or hold an unfinished migration of the same source.
+ * @throws MigrateError
+ */
 function checkTarget(target: MetadataImage, source: MetadataImage): void {
   if (target.clusterId !== '') {
     const what = target.clusterId === source.clusterId ? 'this cluster, migrated already' : 'a cluster';

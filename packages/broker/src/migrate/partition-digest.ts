@@ -1,18 +1,21 @@
-// What two logs of a partition have to have in common, wherever they are kept: their offsets, their epochs, and every byte of every batch.
+// An engine-independent digest of a partition: its offsets, its epochs and the bytes of every batch.
 import { createHash } from 'node:crypto';
 import { isEmptyBatch } from '../log/empty-batches.ts';
 import type { AppendedBatch, PartitionLog } from '../log/partition-log.ts';
 import { epochsOf, readBatches } from './read-batches.ts';
 
 export interface PartitionDigest {
-  /** SHA-256 of all the following, and of the bytes of all batches that were written by someone. */
+  /** SHA-256 of the offsets, the epochs and all batches except filler batches. */
   readonly checksum: string;
   readonly startOffset: number;
   readonly endOffset: number;
   readonly bytes: number;
 }
 
-/** @param visit gets every batch that counts. @throws LogError (rejects) */
+/**
+ * @param visit called for every batch that is included in the digest
+ * @throws LogError
+ */
 export async function digestOf(
   log: PartitionLog,
   visit: (batch: AppendedBatch) => void = () => {},

@@ -1,4 +1,4 @@
-// All batches of a log, one after the other, whichever engine keeps it.
+// Reads a log's batches and epochs through the PartitionLog interface.
 import {
   batchBaseOffset,
   batchLastOffset,
@@ -11,7 +11,10 @@ import type { AppendedBatch, PartitionLog } from '../log/partition-log.ts';
 
 const READ_BYTES = 4 * 1024 * 1024;
 
-/** From the one that holds `from` on, as they are. @throws LogError (rejects) CORRUPT, IO, DAMAGED */
+/**
+ * Yields the batches, starting with the batch that contains `from`.
+ * @throws LogError `CORRUPT`, `IO` or `DAMAGED`
+ */
 export async function* readBatches(log: PartitionLog, from: number): AsyncGenerator<AppendedBatch> {
   let offset = Math.max(from, log.startOffset);
   const upToOffset = log.durableEndOffset;
@@ -22,7 +25,7 @@ export async function* readBatches(log: PartitionLog, from: number): AsyncGenera
       atLeastOneBatch: true,
       upToOffset,
     });
-    // Compaction took the last offsets.
+    // Compaction removed the last offsets.
     if (buffers.length === 0) return;
     for (const buffer of buffers) {
       for (let at = 0; at < buffer.length;) {
@@ -43,11 +46,14 @@ export async function* readBatches(log: PartitionLog, from: number): AsyncGenera
   }
 }
 
-/** The epochs of a log and where each began, oldest first. The first one that is still there begins where the log does. */
+/**
+ * Returns the log's epochs with their start offsets, oldest first. The first epoch starts at the log start
+ * offset.
+ */
 export function epochsOf(log: PartitionLog): EpochEntry[] {
   const entries: EpochEntry[] = [];
   for (let epoch = log.latestEpoch; epoch !== undefined;) {
-    // Where the epoch before it ended.
+    // An epoch starts where the previous epoch ended.
     const before = log.endOffsetOfEpoch(epoch - 1);
     const startOffset = Math.max(before?.endOffset ?? 0, log.startOffset);
     entries.unshift({ epoch, startOffset });

@@ -1,4 +1,4 @@
-// How an append ended, in the terms of a produce answer.
+// The result of an append, and the validation errors that reject a produced batch.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { LogError } from '../log/partition-log.ts';
 import type { RecordProblem } from './produce-problem.ts';
@@ -6,11 +6,11 @@ import type { RecordProblem } from './produce-problem.ts';
 export interface AppendOutcome {
   readonly error: ErrorCode;
   readonly message: string | null;
-  /** Of the first record; -1 when nothing was appended. */
+  /** The offset of the first record, or -1 if nothing was appended. */
   readonly baseOffset: number;
-  /** Milliseconds since 1970 with LogAppendTime, else -1. */
+  /** Milliseconds since the Unix epoch if the topic uses LogAppendTime, else -1. */
   readonly logAppendTimeMs: number;
-  /** The records that are to blame for a refusal (KIP-467); empty when it is not about single records. */
+  /** The records that caused the rejection (KIP-467). Empty if the error concerns the whole batch. */
   readonly recordProblems: readonly RecordProblem[];
 }
 
@@ -28,7 +28,7 @@ export function refusal(
   return { error, message, baseOffset: -1, logAppendTimeMs: -1, recordProblems };
 }
 
-/** What the log's failure means for whoever produced: tried again, by way of another leader if there is one. */
+/** Maps a log failure to a retriable produce error. A fenced leader returns NOT_LEADER_OR_FOLLOWER. */
 export function notStored({ code, message }: LogError): AppendOutcome {
   return refusal(
     code === 'FENCED' ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode.KAFKA_STORAGE_ERROR,

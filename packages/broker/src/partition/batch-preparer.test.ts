@@ -53,21 +53,21 @@ const now = new BatchPreparer(turns, Infinity);
 const later = new BatchPreparer(turns, 0);
 const NOW = 2 ** 41;
 
-/** `batch` as it would be stored, or the error; made at once. */
+/** Prepares the batch synchronously. */
 function prepareNow(batch: Uint8Array, config: TopicConfig): PreparedBatch {
   const prepared = now.prepare({ records: batch, nowMs: NOW, owner: turns }, config);
   assert.ok(!(prepared instanceof Promise));
   return prepared;
 }
 
-/** The same, made in threads. */
+/** Prepares the batch on the thread pool. */
 async function prepareLater(batch: Uint8Array, config: TopicConfig): Promise<PreparedBatch> {
   const prepared = later.prepare({ records: batch, nowMs: NOW, owner: turns }, config);
   assert.ok(prepared instanceof Promise);
   return await prepared;
 }
 
-/** Both ways, which must agree. */
+/** Prepares the batch both ways and checks that the error codes agree. */
 async function errorOf(batch: Uint8Array, config: TopicConfig): Promise<ErrorCode> {
   const errors = [prepareNow(batch, config), await prepareLater(batch, config)].map((prepared) =>
     prepared instanceof Uint8Array ? ErrorCode.NONE : prepared.error,
@@ -90,7 +90,7 @@ const records = array(
   { minLength: 1, maxLength: 20 },
 );
 
-/** All that is in the records, as text. */
+/** Returns the records in a comparable form. */
 const recordsOf = (batch: Uint8Array): unknown =>
   [...readRecords(batch)].map(({ offset, timestamp, key, value, headers }) => ({
     offset,
@@ -100,7 +100,7 @@ const recordsOf = (batch: Uint8Array): unknown =>
     headers: headers.map((header) => [header.key, header.value && Buffer.from(header.value).toString('hex')]),
   }));
 
-/** Makes the CRC right again after a change. */
+/** Recomputes the CRC after a change. */
 function resealed(batch: Uint8Array): Uint8Array {
   new DataView(batch.buffer, batch.byteOffset).setInt32(BATCH_CRC_AT, batchComputedCrc(batch, 0));
   return batch;
@@ -131,7 +131,7 @@ describe('a batch in another codec', () => {
           records: list,
         });
         const config = topicCodec(codec);
-        // Not byte by byte: a library may compress otherwise in a thread of its own.
+        // Do not compare bytes, because a library may compress differently on another thread.
         for (const made of [prepareNow(batch, config), await prepareLater(batch, config)]) {
           assert.ok(made instanceof Uint8Array);
           assert.equal(checkBatch(made, 0, made.length, 'producer'), undefined);
@@ -238,7 +238,7 @@ describe('a produced batch', () => {
   });
 });
 
-/** A batch of one record by its header, with these bytes for records. */
+/** Builds a batch whose header declares one record and whose payload is the given bytes. */
 function withPayload(codec: CodecName, payload: Uint8Array): Uint8Array {
   const batch = new Uint8Array(RECORD_BATCH_OVERHEAD + payload.length);
   batch.set(buildBatch({ codec, records: [{ timestamp: 1 }] }).subarray(0, RECORD_BATCH_OVERHEAD));

@@ -1,14 +1,17 @@
-// What is done with a produced batch between its request and the log: its records are checked, and compressed otherwise if the topic asks for that.
-// For all partitions of the process.
+// Validates the records of produced batches and recompresses them if the topic requires it. One instance
+// serves all partitions of the process.
 //
-//   not compressed   walked over in place; a large one with pauses, others get in between
-//   compressed       a small one at once: handing it to a thread takes longer
-//                    others in Node's thread pool, piece by piece, so that what a few bytes ask for never lies in memory whole
-//   recompressed     the same, but whole
+//   uncompressed        scanned in place; a large batch yields to the event loop
+//   compressed, small   decompressed synchronously, which is faster than using a thread
+//   compressed, large   decompressed on the thread pool in chunks, so it is never fully in memory
+//   to be recompressed  as above, but decompressed in full
 //
-// Must stay true: a batch is decompressed once, or a first small part of it twice. Memory is bounded: what waits is the frames of requests
-// (`queued.max.request.bytes`); each that is in the thread pool holds some pieces, or its records once decompressed (MAX_DECOMPRESSED_SIZE at
-// most) and once compressed. One connection's batches wait for each other, not those of others for them.
+// Invariants:
+// - A batch is decompressed once, except that a small prefix may be decompressed twice.
+// - Memory is bounded. Waiting batches are request frames (`queued.max.request.bytes`). A batch on the thread
+//   pool holds a few chunks, or one decompressed copy (at most MAX_DECOMPRESSED_SIZE) and one compressed
+//   copy.
+// - One connection's backlog does not delay the batches of other connections.
 import { CompressionError } from '@moldau/protocol/compression/codec.ts';
 import {
   compress,
@@ -30,22 +33,25 @@ import { unreadable, type ProduceProblem } from './produce-problem.ts';
 import { ProducedRecords } from './produced-records.ts';
 import { recompressionOf, withRecords, type Recompression } from './recompress.ts';
 
-/** Up to this size a batch that is not compressed is walked over at once: a ms where its records are tiny. It is the default of `max.message.bytes`. */
+/**
+ * An uncompressed batch up to this size is scanned synchronously, which takes 1 ms with tiny records. Equals
+ * the default `max.message.bytes`.
+ */
 const WALKED_AT_ONCE_BYTES = 1_048_588;
-/** After so many bytes it is asked whether it is time for a pause. */
+/** The number of bytes scanned between chances to yield to the event loop. */
 const WALKED_BETWEEN_PAUSES_BYTES = 256 * 1024;
-/** What a small batch costs beside its bytes, in bytes. */
+/** The fixed cost of a batch, expressed in scanned bytes. */
 const BATCH_BYTES = 1024;
 
-/** The batch as it may be appended, or why it may not. */
+/** The batch to append, or the reason for rejecting it. */
 export type PreparedBatch = Uint8Array | ProduceProblem;
 
 export interface ProducedBatch {
-  /** Its header has passed `checkProduced`. Its max timestamp is made right in place. */
+  /** The header must have passed `validateProducedBatch`. Its max timestamp is corrected in place. */
   readonly records: Uint8Array;
-  /** When it came, in ms since 1970. */
+  /** The arrival time, in milliseconds since the Unix epoch. */
   readonly nowMs: number;
-  /** The connection that it came by. */
+  /** The connection that sent the batch. */
   readonly owner: object;
 }
 
@@ -55,14 +61,16 @@ export class BatchPreparer {
   readonly #walkedAtOnce: number;
   #walkedSincePause = 0;
 
-  /** @param atOnceBytes Infinity where everything has to be done on the event loop, as in a simulated world */
+  /** @param maxSyncBytes pass Infinity to do all work on the event loop, as the simulation requires */
   constructor(turns: Turns, atOnceBytes?: number, decompression = new Decompression(atOnceBytes)) {
     this.#turns = turns;
     this.#decompression = decompression;
     this.#walkedAtOnce = atOnceBytes ?? WALKED_AT_ONCE_BYTES;
   }
 
-  /** Now or later. Rejects, or throws, only for trouble of the machine. */
+  /**
+   * Returns synchronously if possible. Throws or rejects only for system errors, never for an invalid batch.
+   */
   prepare(batch: ProducedBatch, config: TopicConfig): PreparedBatch | Promise<PreparedBatch> {
     const { records, owner } = batch;
     this.#walkedSincePause += records.length + BATCH_BYTES;
@@ -90,7 +98,7 @@ export class BatchPreparer {
     return this.#later(bytes, to, new ProducedRecords(bytes, config, nowMs), owner).catch(problemOf);
   }
 
-  /** Undefined: that is too much work for the event loop. */
+  /** Returns undefined if the batch is too large to process synchronously. */
   #atOnce(
     batch: Uint8Array,
     to: Recompression | undefined,
@@ -154,7 +162,10 @@ function payloadOf(batch: Uint8Array): Uint8Array {
   return batch.subarray(RECORD_BATCH_OVERHEAD);
 }
 
-/** The header tells the newest timestamp of the records, whatever the producer has put there: searches by time rely on it. */
+/**
+ * Sets the header's max timestamp from the records, whatever the producer wrote. Timestamp searches rely on
+ * it.
+ */
 function stamped(batch: Uint8Array, { maxTimestamp }: ProducedRecords): Uint8Array {
   if (batchMaxTimestamp(batch, 0) !== maxTimestamp)
     setBatchMaxTimestamp(batch, 0, 'CreateTime', maxTimestamp);

@@ -1,4 +1,5 @@
-// What the header of a produced record batch must be, and its size, before anything else is done with it. Its records: `produced-records.ts`.
+// Validates produced batches, like Kafka's LogValidator. The header and size are checked first, and then the
+// records.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { batchBaseOffset, batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
 import { BATCH_FAILURE_ERRORS, checkBatch, type BatchFailure } from '@moldau/protocol/records/check-batch.ts';
@@ -26,7 +27,7 @@ const EXPLANATIONS: Readonly<Record<BatchFailure, string>> = {
   'missing-producer-id': 'The record batch is transactional and has no producer id.',
 };
 
-/** Why `records` may not be appended, whatever its records are; undefined when it may. */
+/** Validates the header and size of a batch. Returns undefined if they are valid. */
 export function checkProduced(records: Uint8Array, config: TopicConfig): ProduceProblem | undefined {
   if (records.length === 0)
     return {
@@ -52,7 +53,7 @@ export function checkProduced(records: Uint8Array, config: TopicConfig): Produce
       message: `The base offset of the record batch should be 0, but it is ${baseOffset}: offsets are given by the broker.`,
     };
   }
-  // One that is recompressed is measured afterwards.
+  // A batch that will be recompressed is checked afterwards.
   if (recompressionOf(records, config) === undefined) {
     const tooLong = segmentSizeProblem(size, config);
     if (tooLong !== undefined) return tooLong;
@@ -60,7 +61,7 @@ export function checkProduced(records: Uint8Array, config: TopicConfig): Produce
   return undefined;
 }
 
-/** A batch above `max.message.bytes`. Recompression is measured before and after. */
+/** Checks the batch against `max.message.bytes`. A recompressed batch is checked both before and after. */
 export function sizeProblem(size: number, config: TopicConfig): ProduceProblem | undefined {
   if (size <= config.maxMessageBytes) return undefined;
   return {
@@ -69,7 +70,7 @@ export function sizeProblem(size: number, config: TopicConfig): ProduceProblem |
   };
 }
 
-/** A batch that is longer than a segment. */
+/** Checks that the batch fits in a segment. */
 export function segmentSizeProblem(size: number, config: TopicConfig): ProduceProblem | undefined {
   if (size <= config.log.segmentBytes) return undefined;
   return {

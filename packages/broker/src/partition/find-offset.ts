@@ -1,7 +1,7 @@
-// ListOffsets: from a point in time, or one of its special values, to an offset.
+// Resolves a ListOffsets timestamp, or one of its special values, to an offset.
 //
-// The log finds the batch by its indexes; the record within it is found here, by walking over that one batch: decompressed off the event loop and with
-// pauses where it is large, since a producer can make a few KB hold millions of records.
+// The log finds the batch through its indexes, and this module scans that batch for the record. A few KB can
+// hold millions of records, so a large batch is decompressed off the event loop and scanned in time slices.
 import { CompressionError } from '@moldau/protocol/compression/codec.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
@@ -21,17 +21,17 @@ import type { Turns } from '../fairness/turns.ts';
 import type { FoundBatch } from '../log/partition-log.ts';
 import type { Partition } from './partition.ts';
 
-/** The end: high watermark or, read_committed, last stable offset. */
+/** The high watermark, or the last stable offset for read_committed. */
 export const LATEST_TIMESTAMP = -1;
 /** The log start offset. */
 export const EARLIEST_TIMESTAMP = -2;
-/** The record of the largest timestamp (KIP-734). */
+/** The record with the largest timestamp (KIP-734). */
 export const MAX_TIMESTAMP = -3;
-/** The first offset on local disk (KIP-405); here all offsets are. */
+/** The first local offset (KIP-405). Moldau treats all offsets as local. */
 export const EARLIEST_LOCAL_TIMESTAMP = -4;
-/** The last offset in tiered storage (KIP-1005): there is none. */
+/** The last offset in tiered storage (KIP-1005). Moldau never has one. */
 export const LATEST_TIERED_TIMESTAMP = -5;
-/** The first offset that waits to be tiered (KIP-1023): there is none. */
+/** The first offset pending upload to tiered storage (KIP-1023). Moldau never has one. */
 export const EARLIEST_PENDING_UPLOAD_TIMESTAMP = -6;
 
 export interface FoundOffset {
@@ -42,19 +42,22 @@ export interface FoundOffset {
   readonly leaderEpoch: number;
 }
 
-/** What the search may use, and for whom it is done. */
+/** The resources for a search, and the owner that they are charged to. */
 export interface SearchMeans {
   readonly turns: Turns;
   readonly decompression: Decompression;
   readonly owner: object;
 }
 
-/** Records looked at before it is asked whether it is time for a pause. */
+/** The number of records scanned between chances to yield to the event loop. */
 const RECORDS_BETWEEN_PAUSES = 2048;
 
 const NOTHING: FoundOffset = { error: ErrorCode.NONE, offset: -1, timestamp: -1, leaderEpoch: -1 };
 
-/** The offset for `timestamp` (milliseconds since 1970, or one of the values above) in `partition`. */
+/**
+ * Finds the offset for `timestamp`, which is in milliseconds since the Unix epoch or one of the special
+ * values.
+ */
 export async function findOffset(
   partition: Partition,
   timestamp: number,
@@ -121,7 +124,7 @@ async function searchBatch(
   start: number,
   { turns, decompression, owner }: SearchMeans,
 ): Promise<FoundOffset> {
-  // An empty batch may name a codec though it has nothing to decompress.
+  // An empty batch can declare a codec but have no payload to decompress.
   if (batchRecordCount(batch, 0) === 0) return NOTHING;
   const bytes = batch.subarray(RECORD_BATCH_OVERHEAD, batchSizeInBytes(batch, 0));
   const compressed = { codec: batchCodecId(batch, 0), bytes };

@@ -1,8 +1,10 @@
-// Partitions that other processes lead and clients read here, since it is nearer to them (KIP-392).
+// Read-only views of partitions that other processes lead, for clients that fetch from the nearest broker
+// (KIP-392).
 //
-//   asked for --> opening --> followed: caught up every few ms --nobody has asked for a while, or it cannot go on--> closed
+// A partition is opened on the first fetch and then polled for new records. It is closed when it has been
+// idle for a while or can no longer catch up.
 //
-// Must stay true: nothing is asked of the database while nobody reads.
+// Invariant: the database is not polled while there are no readers.
 import type { Clock, Timer } from '@moldau/runtime';
 import type { TopicImage } from '../image/image.ts';
 import type { FollowedLogs, PartitionLog } from '../log/partition-log.ts';
@@ -10,9 +12,9 @@ import type { TopicConfig } from '../settings/topic-config.ts';
 import type { Logger } from '../telemetry/logger.ts';
 import { Partition } from './partition.ts';
 
-/** What others have committed is seen here so much later, in ms. */
+/** The polling interval, which bounds how far a follower lags behind the leader. */
 const CATCH_UP_MS = 20;
-/** Readers ask again at least as often as `fetch.max.wait.ms`, half a second by default. */
+/** Active readers fetch at least every `fetch.max.wait.ms`, which is 500 ms by default. */
 const FORGOTTEN_AFTER_MS = 10_000;
 
 export interface FollowedPartitionsOptions {
@@ -24,7 +26,7 @@ export interface FollowedPartitionsOptions {
 
 interface Followed {
   readonly partition: Partition;
-  /** Undefined: it is being opened. */
+  /** Undefined while the log is being opened. */
   log: PartitionLog | undefined;
   askedAtMs: number;
 }
@@ -39,7 +41,10 @@ export class FollowedPartitions {
     this.#options = options;
   }
 
-  /** The partition as far as it is known here; undefined while it is being opened, or when that failed: the client asks again. */
+  /**
+   * Returns the partition. Returns undefined while it is being opened or if opening failed, and the client
+   * retries.
+   */
   get({ id: topicId, name }: TopicImage, index: number): Partition | undefined {
     const key = `${index} ${topicId}`;
     const nowMs = this.#options.clock.monotonic();
@@ -95,7 +100,7 @@ export class FollowedPartitions {
     for (const [key, { askedAtMs }] of this.#followed) if (askedAtMs < oldestMs) this.#forget(key);
     const logs = [...this.#followed.values()].flatMap(({ log }) => (log === undefined ? [] : [log]));
     if (logs.length > 0) {
-      // When the database is away what is known is still read.
+      // If the database is unavailable, keep serving the records that are already known.
       const over = new Set(await this.#options.logs.catchUp(logs).catch(() => []));
       for (const [key, { log }] of this.#followed) if (log !== undefined && over.has(log)) this.#forget(key);
     }

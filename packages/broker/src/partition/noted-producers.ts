@@ -1,16 +1,18 @@
-// How many producers are noted that have not got in yet: sequences that were refused (RefusedSequences), transactions whose coordinator was asked
-// (TransactionVerifications). Each is a list of a partition, which loses its oldest note for a new one:
+// Limits the entries that partitions hold for producers that have not appended yet: rejected sequences
+// (RejectedSequences) and transaction verifications (TransactionVerifications).
 //
-//   - when it has as many as one partition may have;
-//   - when all lists together are full, and it has no less than its equal share: so nobody loses what he has by another's thousands.
+// Each partition has its own lists. A list evicts its oldest entry to add a new one when:
+// - it has reached the per-partition limit; or
+// - the total limit is reached and the list has at least an equal share, so one client cannot evict the
+//   entries of others.
 //
-// What is forgotten only makes a partition as lenient as it is with producers it has never heard of.
+// After an eviction, the partition treats the producer like any unknown producer.
 //
-// Must stay true: what is counted is what the lists hold.
+// Invariant: the counts equal the actual sizes of the lists.
 
-/** Of one list. */
+/** Maximum number of entries in one list. */
 export const MAX_NOTES_OF_PARTITION = 1000;
-/** As measured, at most. */
+/** Measured upper bound on the size of an entry. */
 export const NOTE_BYTES = 200;
 
 export class NotedProducers {
@@ -26,13 +28,13 @@ export class NotedProducers {
     return this.#notes;
   }
 
-  /** Whether a list of this size has to lose a note before it gets another. */
+  /** Whether a list of this size must evict an entry before it adds another. */
   isFull(size: number): boolean {
     if (size === 0) return false;
     return size >= MAX_NOTES_OF_PARTITION || (this.#notes >= this.#max && size * this.#lists >= this.#notes);
   }
 
-  /** A list has become longer or shorter. */
+  /** Must be called whenever the size of a list changes. */
   changed(before: number, after: number): void {
     this.#notes += after - before;
     this.#lists += (after > 0 ? 1 : 0) - (before > 0 ? 1 : 0);

@@ -1,18 +1,19 @@
-// The transactions of one partition that are not decided yet, or whose decision is not durable yet: they hold the last stable offset back.
+// Tracks a partition's transactions that have no durable marker yet. They determine the last stable offset.
 //
-//            first offset                          marker                       marker durable
-//   begin -----> open ---------------- end ------> ended ------- durable -----> forgotten
-//                 ^                                  |
-//                 +------------- discard ------------+     (the commit of the marker failed; a transaction whose first batch is
-//                                                           discarded never was)
+//   begin -----> open ---- marker appended ----> ended ---- marker durable ----> removed
+//                 ^                                |
+//                 +------ marker discarded --------+
 //
-//   in order of first offsets:   [ended 10][open 14][ended 15][open 20]
-//                                 ^ first unstable: read_committed stops here
+//   ordered by first offset:   [ended 10][open 14][ended 15][open 20]
+//                               ^ first unstable offset: read_committed stops here
 //
-// Every step costs the same however many producers there are: new transactions come last (offsets only grow), one in the middle that is forgotten stays
-// as a mark until it is first or half are such marks.
+// The cost of an operation barely depends on the number of producers. New transactions are appended, because
+// offsets only grow. A completed one in the middle is removed lazily, when it reaches the head or half the
+// entries are completed.
 //
-// Must stay true: a transaction counts until its marker is durable; a failed commit leaves no trace.
+// Invariants:
+// - A transaction is unstable until its marker is durable.
+// - A discard leaves no trace. A transaction whose first batch is discarded is removed.
 import assert from 'node:assert';
 
 interface Transaction {
@@ -20,29 +21,29 @@ interface Transaction {
   readonly firstOffset: number;
   /** The offset of its marker. */
   endedAt: number | undefined;
-  /** The marker is durable. */
+  /** True once the marker is durable. */
   settled: boolean;
 }
 
-/** So many settled transactions behind an open one are swept out together at least. */
+/** The minimum number of completed entries for which the array is compacted. */
 const SWEEP_AT_LEAST = 64;
 
 export class OpenTransactions {
-  /** By first offset; those before `#head` are gone. */
+  /** Sorted by first offset. Entries before `#head` have been removed. */
   #inOrder: Transaction[] = [];
   #head = 0;
   /** No transaction before this index is open. */
   #firstOpen = 0;
   #settled = 0;
-  /** Ended, marker not durable yet: by marker. */
+  /** Transactions whose marker is not yet durable, in marker order. */
   #ended: Transaction[] = [];
 
-  /** Where the first transaction began that is open, or ended by a marker that is not durable; undefined when all is decided. */
+  /** The first offset of the oldest transaction without a durable marker, or undefined if there is none. */
   get firstUnstableOffset(): number | undefined {
     return this.#inOrder[this.#head]?.firstOffset;
   }
 
-  /** Where the first transaction began that has no marker yet; undefined when each has. */
+  /** The first offset of the oldest transaction without any marker, or undefined if there is none. */
   get firstOpenOffset(): number | undefined {
     let index = Math.max(this.#firstOpen, this.#head);
     while (this.#inOrder[index]?.endedAt !== undefined) index += 1;
@@ -50,12 +51,12 @@ export class OpenTransactions {
     return this.#inOrder[index]?.firstOffset;
   }
 
-  /** Transactions in memory, those that are decided and not swept out yet among them. */
+  /** The number of entries in memory, including completed ones that have not been compacted away. */
   get remembered(): number {
     return this.#inOrder.length;
   }
 
-  /** A transaction began with the batch at `firstOffset`. */
+  /** Records that a transaction began with the batch at `firstOffset`. */
   begin(producerId: number, firstOffset: number): void {
     const begun: Transaction = { producerId, firstOffset, endedAt: undefined, settled: false };
     const last = this.#inOrder.at(-1);
@@ -63,12 +64,12 @@ export class OpenTransactions {
       this.#inOrder.push(begun);
       return;
     }
-    // Only entries of a snapshot come in any order.
+    // Only snapshot entries arrive out of order.
     this.#inOrder.splice(this.#indexOf(firstOffset), 0, begun);
     this.#firstOpen = 0;
   }
 
-  /** The producer's transaction, begun at `firstOffset`, is ended by the marker at `markerOffset`. */
+  /** Records the marker of the producer's transaction that began at `firstOffset`. */
   end(producerId: number, firstOffset: number, markerOffset: number): void {
     let index = this.#indexOf(firstOffset);
     while (
@@ -82,7 +83,7 @@ export class OpenTransactions {
     this.#ended.push(transaction);
   }
 
-  /** All below `endOffset` is durable: what was ended there is decided. */
+  /** Completes the transactions whose markers are before `endOffset`, which is now durable. */
   durable(endOffset: number): void {
     let count = 0;
     for (const transaction of this.#ended) {
@@ -100,7 +101,10 @@ export class OpenTransactions {
     this.#sweep();
   }
 
-  /** Everything from `endOffset` on is gone: what began there never was, what was ended there is open again. */
+  /**
+   * Rolls back to `endOffset`. Removes transactions that began at or after it and reopens those that ended
+   * there.
+   */
   discard(endOffset: number): void {
     while (
       this.#inOrder.length > this.#head &&

@@ -1,11 +1,13 @@
-// What a partition learns of its log: how much of it is durable, and what producers have done there.
+// Receives the log's events for one partition and maintains its high watermark, producer state and pending
+// appends.
 //
-//   recovery   restore --> replay ... --> attach        the same state as if every batch had been appended here
-//   then       durable, discarded, startMoved           and replay goes on where another process leads
+//   recovery     restore --> replay ... --> attach     rebuilds the state that the appends produced
+//   afterwards   durable, discarded, startMoved        on a follower, replay also continues
 //
-// Must stay true:
-//   - the high watermark is the durable end offset: what a consumer has seen survives a power cut;
-//   - nobody is answered before that, and everybody who waits is told of it.
+// Invariants:
+// - The high watermark is the durable end offset, so every record that a consumer has seen survives a power
+//   failure.
+// - No append is acknowledged before it is durable. All waiters are woken when the high watermark moves.
 import assert from 'node:assert';
 import {
   batchBaseOffset,
@@ -22,7 +24,7 @@ import { decodeProducerSnapshot, encodeProducerSnapshot } from './producer-snaps
 import { ProducerState } from './producer-state.ts';
 import { sequencedBatch } from './sequenced-batch.ts';
 
-/** Something that waits for records: told (often) that there may be some, it looks for itself. */
+/** Waits for records. `wake` may be called spuriously, so the waiter must check for itself. */
 export interface PartitionWaiter {
   wake(): void;
 }
@@ -31,17 +33,19 @@ export class PartitionObserver implements LogObserver {
   readonly producers: ProducerState;
   readonly pending = new PendingAppends();
   readonly waiters = new Set<PartitionWaiter>();
-  /** The offset behind the last record that a consumer may see. */
+  /** The offset after the last record that consumers may see. */
   highWatermark = 0;
   #log: PartitionLog | undefined;
-  /** Found by recovery's replay: the log is told once it is there. */
+  /** Aborted transactions found during recovery. They are passed to the log once it is attached. */
   #replayedAborts: AbortedTransaction[] = [];
 
   constructor(producerMemory: ProducerMemory | undefined) {
     this.producers = new ProducerState(producerMemory);
   }
 
-  /** Binds the log that was opened with this observer; before that only recovery calls are allowed. */
+  /**
+   * Attaches the log that was opened with this observer. Until then, only the recovery methods may be called.
+   */
   attach(log: PartitionLog): void {
     assert(this.#log === undefined, 'a partition has one log');
     this.#log = log;
@@ -56,7 +60,6 @@ export class PartitionObserver implements LogObserver {
     return this.#log;
   }
 
-  /** Tells whoever waits to look again. */
   wake(): void {
     for (const waiter of this.waiters) waiter.wake();
   }
@@ -78,11 +81,11 @@ export class PartitionObserver implements LogObserver {
     this.wake();
   }
 
-  /** The offset up to which every transaction is decided. */
+  /** Returns the last stable offset. */
   stableEndOffset(): number {
     const unstable = this.producers.transactions.firstUnstableOffset;
     if (unstable === undefined) return this.highWatermark;
-    // What was deleted of an open transaction holds nothing back.
+    // An open transaction may begin before the log start offset.
     return Math.min(this.highWatermark, Math.max(unstable, this.log.startOffset));
   }
 
@@ -117,7 +120,7 @@ export class PartitionObserver implements LogObserver {
     if (marker === undefined) return;
     const aborted = this.producers.replayMarker(marker, offset, timestamp, timestamp);
     if (aborted === undefined) return;
-    // Where others lead, replaying goes on.
+    // On a follower, replay continues after the log is attached.
     if (this.#log === undefined) this.#replayedAborts.push(aborted);
     else this.#log.noteAborted(aborted);
   }

@@ -1,13 +1,13 @@
-// One partition as its leader sees it: what may be appended, what may be read, who waits for what.
+// The leader's view of one partition. Validates and appends batches, serves reads and tracks waiting fetches.
 //
-//   produce --> checks of the header, then of the records (a large batch takes its time) --> offsets, epoch and timestamps patched in --> log.append
-//                                                                                                                         (nothing observable has moved)
-//   log says durable   --> producer window, high watermark move --> producers are answered, waiting fetches wake       (partition-observer.ts)
-//   log says discarded --> everything since is taken back       --> producers get KAFKA_STORAGE_ERROR (retriable)
+//   produce     --> validate header and records --> set offsets, epoch and timestamps --> log.append
+//   durable     --> producer state and high watermark advance --> acknowledge producers, wake fetches
+//   discarded   --> roll back --> producers get KAFKA_STORAGE_ERROR (retriable)
 //
-// Must stay true:
-//   - every append is answered exactly once, in the order of its offsets;
-//   - a repeated batch of an idempotent producer is answered with the first one's offset, once that one is durable.
+// Invariants:
+// - Nothing that a client can observe changes before the batch is durable.
+// - Every append completes exactly once, in offset order.
+// - A duplicate batch of an idempotent producer gets the original's offset, once the original is durable.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   batchIsTransactional,
@@ -50,19 +50,19 @@ import {
 
 export type { AppendOutcome } from './append-outcome.ts';
 
-/** The record batch that a produce request has for one partition. */
+/** One partition's record batch from a produce request. */
 export type ProducedRequest = Omit<ProducedAppend, 'nowMs' | 'verified'>;
 
 const SAFE_END = Number.MAX_SAFE_INTEGER;
 
 export class Partition {
   readonly id: PartitionId;
-  /** The log is opened with it, and attached to it. */
+  /** Pass this to the log store when opening the log, and then attach the log to it. */
   readonly observer: PartitionObserver;
   readonly verifications: TransactionVerifications;
   readonly #clock: Clock;
   #config: TopicConfig;
-  /** The newest that was appended with. */
+  /** The highest leader epoch of any append so far. */
   #leaderEpoch = 0;
   readonly #appends: ProducedAppends;
   readonly #producerMemory: ProducerMemory | undefined;
@@ -111,12 +111,12 @@ export class Partition {
     return this.log.startOffset;
   }
 
-  /** The offset behind the last record that a consumer may see. */
+  /** The offset after the last record that consumers may see. */
   get highWatermark(): number {
     return this.observer.highWatermark;
   }
 
-  /** The offset up to which every transaction is decided; what read_committed may see. */
+  /** The offset after the last record that read_committed consumers may see. */
   get lastStableOffset(): number {
     return this.observer.stableEndOffset();
   }
@@ -127,10 +127,13 @@ export class Partition {
   }
 
   /**
-   * Appends the record batch of one produce request. Its `records` become the partition's: they are patched in place and kept, as is `memory`, in which
-   * they lie if that is used again.
-   * With a `gate` the first batch of a transaction waits until its coordinator knows that the partition is part of it.
-   * `done` is called exactly once: at once for most refusals, else when the batch is durable or has failed.
+   * Appends the batch of a produce request. The partition takes ownership of `records`, which it modifies in
+   * place, and of the pooled buffer `memory` that holds them.
+   *
+   * With a `gate`, the first batch of a transaction waits until the coordinator has confirmed the partition.
+   *
+   * `done` is called exactly once: synchronously for most rejections, otherwise when the batch is durable or
+   * has failed.
    */
   append(request: ProducedRequest, gate?: TransactionGate): void {
     const { records, done } = request;
@@ -166,8 +169,8 @@ export class Partition {
   }
 
   /**
-   * Appends a batch that a coordinator of this broker built. Of a transaction's batch (offsets to commit: no sequence) the producer's epoch is checked;
-   * of others nothing.
+   * Appends a batch built by one of this broker's coordinators. The only validation is the producer epoch
+   * check for transactional batches, which carry offset commits and have no sequence.
    */
   appendOwn(records: Uint8Array, leaderEpoch: number, done: (outcome: AppendOutcome) => void): void {
     if (batchProducerId(records, 0) >= 0 && !this.#checkSequence(records, done)) return;
@@ -175,8 +178,8 @@ export class Partition {
   }
 
   /**
-   * Ends a producer's transaction: appends its marker as a control batch. The last stable offset moves once that is durable. A marker that ends nothing is
-   * appended as well, since its epoch fences what may still come.
+   * Appends a transaction marker. The last stable offset advances once it is durable. The marker is appended
+   * even without an open transaction, because its epoch fences late batches.
    */
   appendMarker(marker: TransactionMarker, leaderEpoch: number, done: (outcome: AppendOutcome) => void): void {
     const refused = this.producers.checkMarker(marker);
@@ -201,7 +204,10 @@ export class Partition {
     if (aborted !== undefined) this.log.noteAborted(aborted);
   }
 
-  /** False when the batch was answered (or will be, by the one that it repeats). */
+  /**
+   * Returns true if the batch should be appended. Otherwise it is a duplicate or invalid, and `done` has been
+   * taken care of.
+   */
   #checkSequence(records: Uint8Array, done: (outcome: AppendOutcome) => void): boolean {
     const batch = sequencedBatch(records, 0);
     const verdict = this.producers.check(batch, this.verifications.of(batch.producerId));
@@ -219,8 +225,9 @@ export class Partition {
   }
 
   /**
-   * Refuses for what is known of the producer. A leader that was replaced without hearing of it knows too little: its client would take a new epoch, and send again
-   * what others have stored.
+   * Rejects a batch based on the producer state, after confirming that this broker is still the leader. A
+   * stale leader's error would make the client bump its epoch and resend batches that the new leader has
+   * stored.
    */
   #refuse(outcome: AppendOutcome, done: (outcome: AppendOutcome) => void): void {
     const confirmed = this.log.confirm?.();
@@ -228,7 +235,7 @@ export class Partition {
     else void answerOnce(confirmed, outcome, done);
   }
 
-  /** Appends a batch that has been checked. */
+  /** Appends a validated batch and updates the producer state. */
   #appendChecked(
     records: Uint8Array,
     memory: BatchMemory | undefined,
@@ -249,13 +256,16 @@ export class Partition {
     if (batch.transactional) this.verifications.appended(batch.producerId);
   }
 
-  /** Adds a batch that the partition has elsewhere, as it is. Nobody else appends meanwhile. @throws LogError: it was not added */
+  /**
+   * Imports an existing batch unchanged. No other appends may run concurrently.
+   * @throws LogError if the batch was not added
+   */
   bring(batch: AppendedBatch): void {
     this.log.bring([batch]);
     this.observer.replay(batch.bytes, 0);
   }
 
-  /** Returns the offset of the first record; undefined when the batch was refused (and `done` was called). */
+  /** Returns the base offset, or undefined if the append was rejected and `done` was called. */
   #appendBytes(
     records: Uint8Array,
     memory: BatchMemory | undefined,
@@ -297,14 +307,14 @@ export class Partition {
   }
 
   /**
-   * Whole batches from `offset` on, below `limits.upToOffset`. The caller has made sure that the offset lies from the log start offset to the high
-   * watermark.
+   * Reads complete batches from `offset` up to `limits.upToOffset`. The caller must ensure that `offset` is
+   * between the log start offset and the high watermark.
    */
   read(offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice> {
     return this.log.read(offset, limits);
   }
 
-  /** Resolves when everything that has been appended is durable, or discarded. */
+  /** Resolves when all appends so far are durable or discarded. */
   settled(): Promise<void> {
     const lastOffset = this.log.endOffset - 1;
     if (lastOffset < this.highWatermark) return Promise.resolve();
@@ -321,7 +331,7 @@ export class Partition {
     this.observer.waiters.delete(waiter);
   }
 
-  /** Answers whoever waits: the partition is led elsewhere, or gone. */
+  /** Closes the partition after a leader change or deletion, and wakes all waiters. */
   close(): void {
     this.#closed = true;
     this.wake();
@@ -331,14 +341,14 @@ export class Partition {
     return this.#closed;
   }
 
-  /** Forgets producers that were silent for `expirationMs`. */
+  /** Expires producers that have not appended for `expirationMs`. */
   expireProducers(expirationMs: number): void {
     const oldestMs = expiryNow(this.#clock) - expirationMs;
     this.producers.expire(oldestMs);
     this.verifications.expire(oldestMs);
   }
 
-  /** Tells whoever waits to look again. */
+  /** Wakes all waiting fetches. */
   wake(): void {
     this.observer.wake();
   }

@@ -1,4 +1,4 @@
-// Which partitions a process of a cluster has open, as leaders come and go. The logs are a stand-in that records what is asked of it.
+// Tests which partitions a cluster process opens as leadership moves. A fake log store records the calls.
 import assert from 'node:assert/strict';
 import { beforeEach, test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';

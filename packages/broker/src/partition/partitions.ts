@@ -1,15 +1,15 @@
-// The partitions that this process has. They follow the metadata image: opened with their topic, configured with its settings, removed with it.
+// Opens, configures and removes this process's partitions according to the metadata image.
 //
-//   a folder of one's own    every partition is here, whichever of the process's brokers leads it; a broker asks the image whether it does
-//   a cluster                those that brokers of this process lead. Each epoch is opened anew, since another process may have written before it:
+// With the local engine, every partition is open, whichever of the process's brokers leads it. With the
+// cluster engine, only partitions led by this process are open. They are closed and reopened for each leader
+// epoch, because another process may have written in between.
 //
-//        led here in epoch 5 --image--> closed: refuses, answers who waits --log released--> led here in epoch 7: opened again
-//                                                                                       \--> led elsewhere: nothing
+// Work is serialized per topic and always uses the latest image, so intermediate changes cost nothing.
 //
-// Work goes on topic by topic, each after the image of then: what came and went meanwhile costs nothing.
-//
-// Must stay true: a partition is found only once its log is open (recovered); a removed topic's disk space is freed; of one partition there is never more
-// than one log open.
+// Invariants:
+// - A partition is visible only after its log is open and recovered.
+// - A deleted topic's disk space is freed.
+// - A partition never has more than one open log.
 import type { Clock, Timer } from '@moldau/runtime';
 import { LogError, type LogStore, type PartitionId, type SharedLogStore } from '../log/partition-log.ts';
 import type { MetadataImage, PartitionImage, TopicImage } from '../image/image.ts';
@@ -22,13 +22,13 @@ import { FollowedPartitions } from './followed-partitions.ts';
 import { Partition } from './partition.ts';
 import type { ProducerMemory } from './producer-memory.ts';
 
-/** How long after a failure a partition is opened again, in ms. */
+/** Delay before retrying a partition that failed to open. */
 const RETRY_MS = 500;
 
 export interface PartitionsOptions {
   readonly metadata: MetadataStore;
   readonly logs: LogStore;
-  /** In a cluster: the same logs, and the brokers of this process. Without it, everything is here. */
+  /** Cluster engine only: the same log store, and the IDs of this process's brokers. */
   readonly shared?: { readonly logs: SharedLogStore; readonly brokerIds: ReadonlySet<number> } | undefined;
   readonly settings: BrokerSettings;
   readonly clock: Clock;
@@ -37,18 +37,18 @@ export interface PartitionsOptions {
   readonly logger: Logger;
 }
 
-/** A partition that is open, or was. */
+/** A partition that has been opened. It may have been closed since. */
 interface Opened {
   readonly partition: Partition;
-  /** Of when it was opened. */
+  /** The leader epoch in which it was opened. */
   readonly leaderEpoch: number;
 }
 
-/** What is here of one topic. */
+/** The partitions of one topic in this process. */
 interface Topic {
   readonly id: string;
   readonly name: string;
-  /** By index; a hole where a partition is not open. */
+  /** By partition index. Undefined for partitions that are not open. */
   readonly opened: (Opened | undefined)[];
 }
 
@@ -56,7 +56,7 @@ export class Partitions {
   readonly #options: PartitionsOptions;
   readonly #byId = new Map<string, Topic>();
   readonly #byName = new Map<string, Topic>();
-  /** Work under way, by the topic's name: one thing after the other. */
+  /** The tail of each topic's serialized work queue, by topic name. */
   readonly #work = new Map<string, Promise<void>>();
   readonly #followed: FollowedPartitions | undefined;
   #unsubscribe: () => void = () => {};
@@ -77,8 +77,8 @@ export class Partitions {
   }
 
   /**
-   * Opens every partition of the image, removes what is stored and no longer in it, and follows the image from now on. In a cluster one that cannot be read is
-   * tried again, as after a take-over: all the others must not wait for it.
+   * Removes stored logs that are not in the image, opens all partitions and subscribes to metadata changes.
+   * With the cluster engine, an unreadable partition is retried in the background and does not block startup.
    */
   async start(): Promise<void> {
     const { metadata, logs, shared } = this.#options;
@@ -101,12 +101,12 @@ export class Partitions {
     return this.#byId.get(topicId)?.opened[index]?.partition;
   }
 
-  /** Partitions that other processes lead can be read here. */
+  /** Whether partitions led by other processes can be read here. */
   get follows(): boolean {
     return this.#followed !== undefined;
   }
 
-  /** For reading where another process leads: see FollowedPartitions. */
+  /** Returns a read-only view of a partition that another process leads. See FollowerPartitions. */
   followed(topic: TopicImage, index: number): Partition | undefined {
     return this.#followed?.get(topic, index);
   }
@@ -117,7 +117,7 @@ export class Partitions {
     }
   }
 
-  /** Those that are led here and not open, as `topic-index`: they are being taken over, or cannot be. */
+  /** Lists the partitions that this process leads but has not opened yet, as `topic-index`. */
   unopened(): string[] {
     const { topics } = this.#options.metadata.image;
     return [...new Set([...this.#work.keys(), ...this.#retries.keys()])].flatMap((name) => {
@@ -131,12 +131,12 @@ export class Partitions {
     });
   }
 
-  /** Resolves when everything that the image of now asks for (of one topic, or of all) is open, or removed, as far as that is possible. */
+  /** Resolves when the queued work for one topic, or for all topics, has succeeded or failed. */
   async settled(topic?: string): Promise<void> {
     await (topic === undefined ? Promise.all(this.#work.values()) : this.#work.get(topic));
   }
 
-  /** Lets every waiting request go; the logs are closed by their store. */
+  /** Closes all partitions and wakes their waiters. The log store closes the logs. */
   close(): void {
     this.#unsubscribe();
     this.#expiry?.cancel();
@@ -153,7 +153,7 @@ export class Partitions {
       this.#leave(topic, before);
       this.#queue(name);
     }
-    // What brokers have set is in force for every topic.
+    // Broker configs supply defaults for every topic.
     const everywhere = image.brokerConfigs !== previous.brokerConfigs;
     const configOf = topicConfigsOf(image, this.#options.settings);
     for (const name of everywhere ? image.topics.keys() : changed) {
@@ -162,7 +162,10 @@ export class Partitions {
     }
   }
 
-  /** A fetch that waits at a broker which has just lost the partition is told so now, not when its time is up. */
+  /**
+   * Closes partitions whose leadership has moved and wakes waiting fetches, so that they fail now and not at
+   * their timeout.
+   */
   #leave(topic: TopicImage | undefined, before: TopicImage | undefined): void {
     const opened = before === undefined ? undefined : this.#byId.get(before.id)?.opened;
     for (const [index, each] of (opened ?? []).entries()) {
@@ -172,11 +175,13 @@ export class Partitions {
     }
   }
 
-  /** The epoch in which the partition has to be open here; undefined when it has not. */
+  /**
+   * Returns the leader epoch in which the partition must be open here, or undefined if it must not be open.
+   */
   #epochHere(partition: PartitionImage | undefined): number | undefined {
     const { shared } = this.#options;
     if (partition === undefined) return undefined;
-    // The process is the only one: whatever epoch the log was opened in is right.
+    // The local engine has a single process, so a log never needs reopening for a new epoch.
     if (shared === undefined) return 0;
     return shared.brokerIds.has(partition.leader) ? partition.leaderEpoch : undefined;
   }
@@ -196,7 +201,7 @@ export class Partitions {
     this.#retries.set(name, clock.setTimer(RETRY_MS, again));
   }
 
-  /** Does the work once what was queued for the topic before is done, or has failed. */
+  /** Runs `work` after the topic's earlier work has succeeded or failed. */
   #after(name: string, work: () => Promise<void>): Promise<void> {
     const done = (this.#work.get(name) ?? Promise.resolve()).then(work);
     const settled = done
@@ -208,7 +213,7 @@ export class Partitions {
     return done;
   }
 
-  /** Makes what is here of the topic what the image of now says. */
+  /** Opens, closes and removes the topic's partitions to match the current image. */
   async #bring(name: string): Promise<void> {
     const image = this.#options.metadata.image;
     const topic = image.topics.get(name);
@@ -227,7 +232,7 @@ export class Partitions {
     const results = await Promise.allSettled(
       moved.map(({ index, leaderEpoch }) => this.#move(here, index, leaderEpoch, config)),
     );
-    // Settings that changed while the logs were being opened.
+    // Apply config changes that arrived while the logs were being opened.
     const { metadata, settings } = this.#options;
     if (metadata.image !== image)
       this.#configure(metadata.image, name, topicConfigsOf(metadata.image, settings));
@@ -255,7 +260,7 @@ export class Partitions {
       partition.observer.attach(await logs.open(id, config.log, partition.observer, leaderEpoch));
     } catch (error) {
       forget(partition);
-      // Whoever leads now is in an image that is still to come.
+      // A later image will name the new leader.
       if (error instanceof LogError && error.code === 'FENCED') return;
       throw error;
     }
@@ -292,7 +297,7 @@ export class Partitions {
 const isUnreadable = (error: unknown): boolean =>
   error instanceof LogError && (error.code === 'IO' || error.code === 'CORRUPT');
 
-/** Gives back what is kept of the partition's producers. */
+/** Releases the memory charged for the partition's producers. */
 function forget({ producers, verifications }: Partition): void {
   producers.clear();
   verifications.leave();

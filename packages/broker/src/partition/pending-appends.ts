@@ -1,24 +1,27 @@
-// The appends of one partition that are not durable yet, and the repeated batches (and whoever else) that wait for their first arrival to be.
+// Tracks a partition's appends that are not yet durable, and the duplicates and other callers that wait for
+// them.
 //
-// Must stay true: each is answered exactly once, appends in the order of their offsets; none is answered as a success before all of it is durable.
+// Invariants:
+// - Each entry completes exactly once. Appends complete in offset order.
+// - No entry succeeds before all of its records are durable.
 import type { LogError } from '../log/partition-log.ts';
 import { notStored, type AppendOutcome } from './append-outcome.ts';
 
 export interface PendingAppend {
   readonly lastOffset: number;
-  /** The answer once it is durable. */
+  /** The result to report once it is durable. */
   readonly outcome: AppendOutcome;
   readonly done: (outcome: AppendOutcome) => void;
 }
 
-/** So many answered appends are kept in front of the list before they are cut off together. */
+/** Completed entries are removed from the front of the array once there are this many. */
 const TRIM_AT = 1024;
 
 export class PendingAppends {
-  /** Oldest first; answered from the front as the log becomes durable. */
+  /** Oldest first. Entries before `#start` have completed. */
   #appends: PendingAppend[] = [];
   #start = 0;
-  /** Repeated batches whose first arrival is not durable yet, in any order. */
+  /** Duplicates whose original is not yet durable, in any order. */
   #duplicates: PendingAppend[] = [];
 
   add(append: PendingAppend): void {
@@ -29,7 +32,7 @@ export class PendingAppends {
     this.#duplicates.push(duplicate);
   }
 
-  /** All below `endOffset` is durable: answers what lies there. */
+  /** Completes the entries before `endOffset`, which is now durable. */
   durable(endOffset: number): void {
     while (this.#start < this.#appends.length) {
       const next = this.#appends[this.#start] as PendingAppend;
@@ -44,7 +47,7 @@ export class PendingAppends {
     for (const pending of settled) pending.done(pending.outcome);
   }
 
-  /** Everything from `endOffset` on is lost: refuses what lay there. */
+  /** Fails the entries from `endOffset` on, which the log has discarded. */
   discarded(endOffset: number, error: LogError): void {
     const lost = [...this.#appends.slice(this.#start), ...this.#duplicates];
     this.#appends = [];

@@ -1,23 +1,23 @@
-// Why a produced batch is refused, in the terms of a produce answer.
 import type { CompressionError } from '@moldau/protocol/compression/codec.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { RecordError } from '@moldau/protocol/records/record-error.ts';
 
+/** The reason for rejecting a produced batch. */
 export interface ProduceProblem {
   readonly error: ErrorCode;
   readonly message: string;
-  /** The records that are to blame, at most MAX_RECORD_PROBLEMS; undefined when it is the batch. */
+  /** The invalid records, at most MAX_RECORD_ERRORS. Undefined if the error concerns the whole batch. */
   readonly records?: readonly RecordProblem[] | undefined;
 }
 
-/** A record that may not be appended. */
+/** An invalid record. */
 export interface RecordProblem {
-  /** Counted from 0 within the batch. */
+  /** The zero-based position in the batch. */
   readonly index: number;
   readonly message: string;
 }
 
-/** The records of a batch do not decompress, or are not what its header says. */
+/** Creates the error for records that cannot be decompressed or do not match the batch header. */
 export function unreadable(cause: CompressionError | RecordError): ProduceProblem {
   return {
     error: ErrorCode.INVALID_RECORD,

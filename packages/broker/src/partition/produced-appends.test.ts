@@ -15,7 +15,9 @@ const DEFAULTS = topicConfigOf(emptyImage(), brokerSettingsFrom('', []).settings
 
 const CONNECTION = {};
 
-/** What reaches the log and what is refused, as lines; batches above `atOnceBytes` take their time. */
+/**
+ * Records appended and rejected batches as lines. Batches above `maxSyncBytes` are prepared asynchronously.
+ */
 function world(config: Partial<TopicConfig>, atOnceBytes = Number.POSITIVE_INFINITY) {
   const lines: string[] = [];
   let current: TopicConfig = { ...DEFAULTS, ...config };
@@ -27,7 +29,7 @@ function world(config: Partial<TopicConfig>, atOnceBytes = Number.POSITIVE_INFIN
   return {
     lines,
     configure: (next: Partial<TopicConfig>) => void (current = { ...current, ...next }),
-    /** The leader epoch is what tells one batch from another in the lines. */
+    /** The leader epoch identifies the batch in the output. */
     append: (records: Uint8Array, leaderEpoch: number, owner: object = CONNECTION): void => {
       appends.append({
         records,
@@ -38,7 +40,7 @@ function world(config: Partial<TopicConfig>, atOnceBytes = Number.POSITIVE_INFIN
         done: ({ error }) => void lines.push(`${leaderEpoch}: error ${error}`),
       });
     },
-    /** Until there are so many lines. */
+    /** Waits until there are `count` lines. */
     until: async (count: number): Promise<void> => {
       while (lines.length < count) await new Promise((resolve) => setImmediate(resolve));
     },

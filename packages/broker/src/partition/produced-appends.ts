@@ -1,11 +1,13 @@
-// The way of produced batches to the log of their partition. Most are prepared at once and go straight on; where one takes its time, those behind it wait.
+// Orders produced batches on their way to a partition's log. Most batches are prepared synchronously and
+// appended immediately. While one is prepared asynchronously, later batches of the same connection are
+// queued.
 //
-//   connection A:  [ being prepared ][ waits ][ waits ]
-//   connection B:  [ being prepared ]                        ----> append, as each is prepared
-//   others:        nothing waits
+//   connection A:  [ preparing ][ queued ][ queued ]
+//   connection B:  [ preparing ]                        ----> appended as each becomes ready
 //
-// Must stay true: every batch is appended or refused exactly once, and those of one connection in the order in which they came. Between connections there is
-// no order: none waits for another's batches.
+// Invariants:
+// - Every batch is appended or rejected exactly once.
+// - Batches of one connection keep their order. Connections never wait for each other.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { BatchMemory } from '../log/batch-memory.ts';
 import type { TopicConfig } from '../settings/topic-config.ts';
@@ -15,25 +17,28 @@ import { segmentSizeProblem, sizeProblem } from './check-produced.ts';
 import type { Verified } from './transaction-verifications.ts';
 
 export interface ProducedAppend extends ProducedBatch {
-  /** In which the records lie. Whoever made the request holds it until `done` is called. */
+  /** The pooled buffer that holds the records. The caller retains it until `done` is called. */
   readonly memory: BatchMemory | undefined;
   readonly leaderEpoch: number;
   readonly done: (outcome: AppendOutcome) => void;
-  /** Of the first batch of a transaction: asked when its turn comes, since the transaction may end while it waits. */
+  /**
+   * Set for the first batch of a transaction. Checked just before the append, because the transaction may end
+   * while the batch waits.
+   */
   readonly verified?: Verified | undefined;
 }
 
 export interface ProducedAppendsOptions {
   readonly preparer: BatchPreparer;
-  /** As it is now. */
+  /** Returns the current topic config. */
   readonly config: () => TopicConfig;
-  /** Puts the batch into the log, or refuses it. */
+  /** Appends the batch to the log or rejects it. */
   readonly append: (append: ProducedAppend) => void;
 }
 
 export class ProducedAppends {
   readonly #options: ProducedAppendsOptions;
-  /** Of connections of which a batch is being prepared: those behind it. */
+  /** The queued batches of each connection that has a batch in preparation. */
   readonly #waiting = new Map<object, ProducedAppend[]>();
 
   constructor(options: ProducedAppendsOptions) {
@@ -57,7 +62,7 @@ export class ProducedAppends {
     this.#waiting.set(owner, waiting);
     this.#finish(first, await prepared);
     while (waiting.length > 0) {
-      // What is answered here may bring more: that waits behind what is there.
+      // Completing a batch can enqueue more, which the next iteration handles.
       for (const next of waiting.splice(0)) {
         const later = this.#prepare(next);
         this.#finish(next, later instanceof Promise ? await later : later);
@@ -91,7 +96,7 @@ export class ProducedAppends {
   }
 }
 
-/** The machine's trouble, not the batch's: the producer tries again. */
+/** Maps a system error to a retriable produce error. */
 function troubleOf(error: unknown): PreparedBatch {
   return {
     error: ErrorCode.KAFKA_STORAGE_ERROR,

@@ -1,16 +1,16 @@
-// What a topic asks of the records of a produced batch: that they are what the header says, keys where it is compacted, timestamps within its bounds. They are
-// walked over, not read. Where single records are to blame they are named (KIP-467), so that the client can tell its user which records were wrong
-// and which only stood beside them.
+// Record validation scans a batch without decoding it. The records must match the header, have keys if the
+// topic is compacted, and have timestamps within the topic's bounds. Invalid records are reported
+// individually (KIP-467).
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { batchCodecId } from '@moldau/protocol/records/batch-header.ts';
 import { RecordWalk, type RecordRefusal, type RecordRules } from '@moldau/protocol/records/record-walk.ts';
 import type { TopicConfig } from '../settings/topic-config.ts';
 import type { ProduceProblem, RecordProblem } from './produce-problem.ts';
 
-/** How many records a refusal names. A batch of a few bytes, compressed, can hold millions. */
+/** Maximum number of records listed in one error. A tiny compressed batch can hold millions. */
 export const MAX_RECORD_PROBLEMS = 10_000;
 
-/** Takes the records of one batch, decompressed, in one piece or several. */
+/** Validates the decompressed records of one batch, which may arrive in several chunks. */
 export class ProducedRecords implements RecordRules {
   readonly needsKey: boolean;
   readonly oldest: number;
@@ -22,7 +22,7 @@ export class ProducedRecords implements RecordRules {
   #isTimestamp = false;
   #problems: RecordProblem[] | undefined;
 
-  /** The header of `batch` has been checked. */
+  /** The header of `batch` must already be validated. */
   constructor(batch: Uint8Array, config: TopicConfig, nowMs: number) {
     const createTime = config.messageTimestampType === 'CreateTime';
     this.#config = config;
@@ -34,20 +34,20 @@ export class ProducedRecords implements RecordRules {
     this.#walk = new RecordWalk(batch, 0, this);
   }
 
-  /** The newest timestamp, in ms; -1 when no record has one. */
+  /** The largest record timestamp in milliseconds, or -1 if no record has one. */
   get maxTimestamp(): number {
     return this.#walk.maxTimestamp;
   }
 
-  /** @throws RecordError when the records are not those of the header */
+  /** @throws RecordError if the records do not match the header */
   push(bytes: Uint8Array, at: number, end: number): void {
     this.#walk.push(bytes, at, end);
   }
 
   /**
-   * After the last piece: what is wrong with single records. When some are refused for their timestamp and some for something else, the timestamp is
-   * the error, as in Kafka.
-   * @throws RecordError when there should be more
+   * Call after the last chunk. Returns an error if any record is invalid. As in Kafka, INVALID_TIMESTAMP
+   * takes precedence over other errors.
+   * @throws RecordError if records are missing
    */
   finish(): ProduceProblem | undefined {
     this.#walk.finish();

@@ -5,10 +5,10 @@ import { ProducerMemory } from './producer-memory.ts';
 import { ProducerState } from './producer-state.ts';
 
 const MAX_BYTES = 500_000;
-/** With one batch each. */
+/** Assuming one batch per producer. */
 const PRODUCERS_THAT_FIT = 1000;
 
-/** Partitions that share `MAX_BYTES`, and clients that write to them: each batch is durable at once. */
+/** Creates partitions that share `MAX_BYTES`. Every write is durable immediately. */
 function scene() {
   const clock = new SimulatedClock();
   const memory = new ProducerMemory(clock, MAX_BYTES);

@@ -1,52 +1,57 @@
-// The memory that partitions take for idempotent producers (ProducerState), all of the process together. Any client can make as many producer ids as it
-// likes, and each is remembered for a day in every partition that it wrote to. So there is a limit; at it a quarter is forgotten:
+// Limits the memory used by the producer state of all partitions in the process.
 //
-//   of the entries that may go (no transaction open, everything durable) the quarter for which this is largest:
-//   how long it was silent  x  how many entries the client has that wrote it, the connection, that is
+// A client can create any number of producer IDs, and each is retained for a day in every partition that it
+// wrote to. Near the limit, the heaviest quarter of the entries is evicted, where
 //
-//   entries of all partitions, in rounds:   [ looked at, a quarter of them gone ][ next portion ][ ...                      ]
-//                                                                                  ^ when so many new ones have come
+//   weight = idle time x number of entries owned by the same connection
 //
-// So whoever makes producers by the thousand loses his own, and a producer that others have is there for its next batch, and for the same one again.
-// One that was forgotten goes on as after `producer.id.expiration.ms`: any sequence of it is taken.
+// A client that creates thousands of producers therefore evicts its own entries, not those of others. An
+// entry with an open transaction or a non-durable append is never evicted. An evicted producer is treated as
+// after `producer.id.expiration.ms`, so any sequence is accepted.
 //
-// Which quarter is meant is known from the entries that were seen lately, a sample of the whole round: a portion with none of them loses nothing.
+// Eviction scans the entries round-robin, one slice at a time. The weight threshold comes from a sample of
+// the recently scanned entries, so a slice without heavy entries loses none.
 //
-// Must stay true: what is counted is what the states hold; no look is at more than a portion, since it holds up the event loop.
+// Invariants:
+// - The byte count equals the total of all producer states.
+// - One scan covers at most one slice, because it blocks the event loop.
 import type { Clock } from '@moldau/runtime';
 import { NOTE_BYTES, NotedProducers } from './noted-producers.ts';
 import type { ProducerEntry, ProducerState } from './producer-state.ts';
 
-/** As measured. */
+/** Measured heap sizes. */
 const ENTRY_BYTES = 350;
 const BATCH_BYTES = 150;
-/** Whose entries have no client that is known: what was read at the start, or is a coordinator's. */
+/** The client of entries that were recovered from the log or written by a coordinator. */
 export const NO_CLIENT = 0;
 
 export function producerBytes(entry: ProducerEntry | undefined): number {
   return entry === undefined ? 0 : ENTRY_BYTES + entry.batches.length * BATCH_BYTES;
 }
 
-/** Entries that are looked at without a pause. */
+/** The number of entries examined in one scan. */
 const PORTION = 1024;
-/** Of so many entries one counts for what the heaviest quarter is, and so many of those are remembered: together about as many as there is room for. */
+/**
+ * One in SAMPLE_INTERVAL scanned entries is sampled, and SAMPLE_COUNT samples are retained. Together they
+ * cover about as many entries as fit in memory.
+ */
 const SAMPLED = 32;
 const SAMPLES = 2048;
-/** Where a look found nothing that may go, the next comes when there are so many bytes more. */
+/** Minimum growth between scans, which matters if a scan finds nothing to evict. */
 const NEXT_LOOK_BYTES = 8192;
 
 type Seen = readonly [state: ProducerState, producerId: number, entry: ProducerEntry];
 
 export class ProducerMemory {
-  /** Producers that have not got in yet: a sixteenth is for them. */
+  /** Gets one sixteenth of the memory, for producers that have not appended yet. */
   readonly noted: NotedProducers;
   readonly #clock: Clock;
-  /** A look begins here, so that there is time for a round before the limit. */
+  /** Eviction starts at this size, early enough to finish a full round before the limit. */
   readonly #shortBytes: number;
   readonly #states = new Set<ProducerState>();
   readonly #clients = new WeakMap<object, number>();
   #lastClient = NO_CLIENT;
-  /** Entries by client. */
+  /** The number of entries per client. */
   readonly #entriesOf = new Map<number, number>();
   #bytes = 0;
   #nextLookBytes: number;
@@ -65,7 +70,7 @@ export class ProducerMemory {
     return this.#bytes;
   }
 
-  /** A number for the connection, so that an entry does not keep it in memory. */
+  /** Returns a numeric ID for the connection, so that entries do not keep the connection object alive. */
   clientOf(connection: object): number {
     let client = this.#clients.get(connection);
     if (client === undefined) {
@@ -75,7 +80,7 @@ export class ProducerMemory {
     return client;
   }
 
-  /** Only for ProducerState: an entry has become another. */
+  /** Called by ProducerStateManager whenever an entry is added, replaced or removed. */
   changed(state: ProducerState, before: ProducerEntry | undefined, after: ProducerEntry | undefined): void {
     if (before?.client !== after?.client) {
       if (before !== undefined) this.#count(before.client, -1);
@@ -95,7 +100,7 @@ export class ProducerMemory {
     else this.#entriesOf.set(client, count);
   }
 
-  /** One round. Entries that come and go meanwhile do no harm. */
+  /** Iterates once over all entries. Tolerates concurrent additions and removals. */
   *#entries(): Generator<Seen, void> {
     for (const state of this.#states)
       for (const [producerId, entry] of state.entries()) yield [state, producerId, entry];

@@ -1,13 +1,15 @@
-// Which batches and markers of a producer a partition takes, as Kafka's (KIP-98, KIP-360, KIP-890): functions of what it remembers of the producer.
+// Validates batches and markers against a producer's state, as Kafka does (KIP-98, KIP-360, KIP-890).
 //
-//   a batch     epoch older than the known one        INVALID_PRODUCER_EPOCH
-//               seen before (same epoch, sequences)   answered like the first time
-//               sequence not the next one             OUT_OF_ORDER_SEQUENCE_NUMBER; a new epoch begins with 0, an unknown producer anywhere
-//               no transaction's, while one is open   INVALID_TXN_STATE
-//   a marker    epoch older than the known one        INVALID_PRODUCER_EPOCH; with transaction version 2 it has to be newer
-//               coordinator's epoch is older          TRANSACTION_COORDINATOR_FENCED
+//   batch    older epoch                              INVALID_PRODUCER_EPOCH
+//            duplicate (same epoch and sequences)     the original's result
+//            not the next sequence                    OUT_OF_ORDER_SEQUENCE_NUMBER
+//            non-transactional, transaction open      INVALID_TXN_STATE
+//   marker   older epoch (version 2: not newer)       INVALID_PRODUCER_EPOCH
+//            older coordinator epoch                  TRANSACTION_COORDINATOR_FENCED
 //
-// Must stay true: whatever is refused here changes nothing; a batch with a sequence from which another one is missing is never taken.
+// A new epoch starts at sequence 0. An unknown producer may start at any sequence.
+//
+// Invariants: a rejection changes no state, and a batch is never accepted after a sequence gap.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { addToSequence } from '@moldau/protocol/records/batch-header.ts';
 import type { ProducedBatch, ProducerEntry } from './producer-state.ts';
@@ -26,20 +28,23 @@ export type SequenceVerdict =
   | Refused;
 
 const NEXT: SequenceVerdict = { kind: 'next' };
-/** The last epoch of a producer id: the coordinator cannot raise it for a marker any more. */
+/** At this epoch, the coordinator can no longer bump the epoch for a marker. */
 const MAX_PRODUCER_EPOCH = 32_767;
-/** From this version on a marker has a larger epoch than the batches of its transaction. */
+/** From this transaction version on, a marker has a higher epoch than the batches of its transaction. */
 const EPOCH_BUMPING_VERSION = 2;
 
-/** What is known of a producer whose transaction was verified, until a batch of it gets in. */
+/** The state of a producer from its verification until its first append. */
 export interface Verification {
-  /** The smallest that was asked for, or refused; a larger one does not come first. */
+  /** The lowest sequence that was submitted or rejected. A higher one must not be appended first. */
   readonly lowestSequence: number;
-  /** The transaction runs under version 2. */
+  /** True if the transaction uses version 2. */
   readonly bumpsEpochs: boolean;
 }
 
-/** Whether a batch may be appended to what `entry` tells of its producer. A batch without sequence (a coordinator's own) is judged by its epoch alone. */
+/**
+ * Validates a batch against the producer's entry. A coordinator's batch has no sequence, so only its epoch is
+ * checked.
+ */
 export function checkSequenced(
   entry: ProducerEntry | undefined,
   batch: SequencedBatch,
@@ -72,7 +77,7 @@ function checkSequence(
     if (batch.baseSequence > lowestSequence)
       return outOfOrder(batch, `sequence ${lowestSequence} has been refused before it`);
   }
-  // Of a producer that is not known (everything of it was deleted, or forgotten) any sequence is taken.
+  // Accept any sequence from an unknown producer, whose state may have been deleted or expired.
   if (entry === undefined) return NEXT;
   if (!sameEpoch)
     return batch.baseSequence === 0 ? NEXT : outOfOrder(batch, 'a new epoch begins with sequence 0');
@@ -88,7 +93,10 @@ function duplicateOf(entry: ProducerEntry, batch: SequencedBatch): ProducedBatch
   );
 }
 
-/** Why a marker may not be written; undefined when it may. A marker that ends nothing is written too: its epoch fences. */
+/**
+ * Returns an error if the marker is fenced. A marker without an open transaction is valid, because its epoch
+ * still fences.
+ */
 export function checkMarker(
   entry: ProducerEntry | undefined,
   marker: TransactionMarker,
@@ -96,7 +104,7 @@ export function checkMarker(
   if (entry === undefined) return undefined;
   const { producerId, producerEpoch, coordinatorEpoch, transactionVersion } = marker;
   const bumped = transactionVersion >= EPOCH_BUMPING_VERSION;
-  // The same epoch again is the marker repeated if nothing is open, and the only one there is once epochs are used up.
+  // An equal epoch is valid for a retried marker (no open transaction) and when the epoch is exhausted.
   const repeated =
     producerEpoch === entry.epoch &&
     (entry.transactionFirstOffset < 0 || producerEpoch === MAX_PRODUCER_EPOCH);
@@ -115,7 +123,7 @@ export function checkMarker(
   return undefined;
 }
 
-/** Whether another instance of the producer has written with a newer epoch. */
+/** Returns an error if the batch's epoch is older than the producer's current epoch. */
 export function checkEpoch(entry: ProducerEntry | undefined, batch: SequencedBatch): Refused | undefined {
   if (entry === undefined || batch.producerEpoch >= entry.epoch) return undefined;
   return refused(

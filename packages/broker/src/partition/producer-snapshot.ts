@@ -1,19 +1,22 @@
-// The bytes of `<offset>.snapshot`: what the partition knew of its producers when the segment at that offset began.
+// Encodes and decodes `<offset>.snapshot`, which holds a partition's producer state at the start of that
+// segment.
 //
 //   version      int16    1
-//   crc          uint32   CRC-32C of all that follows
+//   crc          uint32   CRC-32C of everything that follows
 //   count        int32
-//   entries      46 bytes each: producer id int64, epoch int16, last sequence int32, last offset int64, offset delta int32,
-//                timestamp int64, coordinator epoch int32, first offset of the open transaction int64
-//   -- Kafka's file ends here; its readers ignore what follows --
+//   entries      46 bytes each: producer ID int64, epoch int16, last sequence int32, last offset int64,
+//                offset delta int32, timestamp int64, coordinator epoch int32,
+//                first offset of the open transaction int64
+//   -- Kafka's format ends here, and its readers ignore the rest --
 //   magic        "MWIN"
-//   per entry, in the same order: count int8, then per batch
-//                first sequence int32, last sequence int32, base offset int64, last offset int64, timestamp int64
+//   per entry, in the same order: count int8, then per batch:
+//                first sequence int32, last sequence int32, base offset int64, last offset int64,
+//                timestamp int64
 //
-// Kafka keeps only the last batch of a producer, so after its restart a repeated batch that was not the last is refused. The
-// trailer keeps the whole window. A file without it (from Kafka) is read too.
+// Kafka stores only each producer's last batch, so after a restart it rejects retries of earlier batches. The
+// trailer stores the whole deduplication window. Files without a trailer are also accepted.
 //
-// Must stay true: Kafka's own tools read the file; a damaged one is refused as a whole, never half used.
+// Invariants: Kafka's tools can read the file, and a corrupt file is rejected as a whole.
 import { crc32c } from '@moldau/protocol/crc32c.ts';
 import { addToSequence } from '@moldau/protocol/records/batch-header.ts';
 import { NO_CLIENT } from './producer-memory.ts';
@@ -32,7 +35,7 @@ const TRAILER_MAGIC = 0x4d57494e;
 const WINDOW_BATCH_SIZE = 32;
 const MAX_SEQUENCE = 0x7fff_ffff;
 
-/** The file's content, or undefined when there is nothing to remember. */
+/** Returns the file's contents, or undefined if there are no producers. */
 export function encodeProducerSnapshot(state: ProducerState): Uint8Array | undefined {
   if (state.size === 0) return undefined;
   let batches = 0;
@@ -73,7 +76,7 @@ function writeWindow(bytes: Buffer, start: number, entry: ProducerEntry): number
   return at;
 }
 
-/** What the file holds, or undefined when it is damaged or of a version that is not known. */
+/** Returns the entries by producer ID, or undefined if the file is corrupt or has an unknown version. */
 export function decodeProducerSnapshot(content: Uint8Array): Map<number, ProducerEntry> | undefined {
   const bytes = Buffer.from(content.buffer, content.byteOffset, content.byteLength);
   if (bytes.length < ENTRIES_AT + 4 || bytes.readInt16BE(0) !== VERSION) return undefined;
@@ -110,7 +113,10 @@ export function decodeProducerSnapshot(content: Uint8Array): Map<number, Produce
   return entries;
 }
 
-/** The windows behind Kafka's part; undefined when there are none, or they do not fit (Kafka's part then stands alone). */
+/**
+ * Reads the trailer. Returns undefined if it is missing or inconsistent, in which case only Kafka's part is
+ * used.
+ */
 function readWindows(bytes: Buffer, start: number, count: number): ProducedBatch[][] | undefined {
   let at = start + 4;
   if (at > bytes.length || bytes.readUInt32BE(start) !== TRAILER_MAGIC) return undefined;

@@ -10,7 +10,7 @@ function batch(baseSequence: number, count = 1, producerEpoch = 0, producerId = 
   return { producerId, producerEpoch, baseSequence, lastOffsetDelta: count - 1, transactional: false };
 }
 
-/** Appends `batches` one behind the other, each allowed by `check`, and returns the next offset. */
+/** Checks and appends the batches in order, and returns the next offset. */
 function appendAll(state: ProducerState, batches: readonly SequencedBatch[], from = 0): number {
   let offset = from;
   for (const each of batches) {
@@ -131,7 +131,7 @@ test("a snapshot of Kafka's own, without the windows, gives the last batch", () 
   const kafka = Buffer.from(ours.subarray(0, 6 + 4 + 46));
   const other = new ProducerState();
   appendAll(other, [batch(3, 2)], 13);
-  // The CRC covers the file to its end, so a file that ends here has another one.
+  // The CRC covers the whole file, so recompute it after truncating.
   kafka.writeUInt32BE(crc32cOf(kafka.subarray(6)), 2);
   const entry = decodeProducerSnapshot(kafka)?.get(7);
   assert.deepEqual(
@@ -145,7 +145,7 @@ test("a snapshot of Kafka's own, without the windows, gives the last batch", () 
   );
 });
 
-/** Bit by bit, on purpose not by the library that the code uses. */
+/** A bitwise implementation, deliberately independent of the library under test. */
 function crc32cOf(bytes: Uint8Array): number {
   let crc = 0xffff_ffff;
   for (const byte of bytes) {

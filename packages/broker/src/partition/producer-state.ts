@@ -1,17 +1,15 @@
-// What a partition remembers of its idempotent and transactional producers (KIP-98): enough to tell a new batch from a repeated one and from one
-// that arrives with a batch missing before it.
+// The state of a partition's idempotent and transactional producers (KIP-98), used to detect duplicates and
+// sequence gaps.
 //
-//   producer id -> epoch, the last batches (first sequence, last sequence, last offset; newest last), the first offset of its open transaction,
-//                  the epoch of the coordinator that last ended one
+// Each producer has an immutable entry with its epoch, its latest batches, the first offset of its open
+// transaction and the last coordinator epoch. An append replaces the entry and saves the previous one in an
+// undo list until the batch is durable.
 //
-// Entries are immutable values: an append replaces the entry and notes the one before it in an undo list until the batch is
-// durable, so that a failed commit takes back exactly what it had added.
-//
-// Must stay true:
-//   - the newest `PRODUCER_WINDOW` batches of a producer can be recognised when they are sent again, after a restart too;
-//   - sequences go from 0 to 2^31 - 1 and then to 0 again;
-//   - a producer with an open transaction is never forgotten: its marker has to find it;
-//   - what is not durable can be undone, in reverse order, and leaves no trace.
+// Invariants:
+// - Retries of a producer's latest `NUM_BATCHES_TO_RETAIN` batches are recognized, even after a restart.
+// - Sequences wrap from 2^31 - 1 to 0.
+// - A producer with an open transaction is never removed, because its marker must find it.
+// - Non-durable appends can be undone completely, in reverse order.
 import { addToSequence } from '@moldau/protocol/records/batch-header.ts';
 import type { AbortedTransaction } from '../log/aborted-transaction.ts';
 import type { LoggedMarker } from '../log/logged-marker.ts';
@@ -29,7 +27,7 @@ import { RefusedSequences } from './refused-sequences.ts';
 import type { SequencedBatch } from './sequenced-batch.ts';
 import type { TransactionMarker } from './transaction-marker.ts';
 
-/** How many batches of a producer are remembered: as many as a client may have in flight (`max.in.flight.requests.per.connection` <= 5). */
+/** Matches the maximum `max.in.flight.requests.per.connection` of an idempotent producer. */
 export const PRODUCER_WINDOW = 5;
 
 export interface ProducedBatch {
@@ -42,17 +40,17 @@ export interface ProducedBatch {
 
 export interface ProducerEntry {
   readonly epoch: number;
-  /** Oldest first, at most `PRODUCER_WINDOW`. */
+  /** Oldest first, at most `NUM_BATCHES_TO_RETAIN`. */
   readonly batches: readonly ProducedBatch[];
-  /** When it last wrote, in broker time (milliseconds): for `producer.id.expiration.ms`. */
+  /** The broker time of the last append in milliseconds, for `producer.id.expiration.ms`. */
   readonly lastSeenMs: number;
-  /** The largest timestamp of its last batch, or that of its last marker. */
+  /** The max timestamp of the last batch or marker. */
   readonly lastTimestamp: number;
-  /** Of the newest transaction coordinator that wrote a marker for it; -1 before the first. */
+  /** The coordinator epoch of the last marker, or -1 if there was none. */
   readonly coordinatorEpoch: number;
   /** First offset of the open transaction, or -1. */
   readonly transactionFirstOffset: number;
-  /** Who wrote last, for ProducerMemory; not stored. */
+  /** The connection that appended last, for ProducerMemory. Not persisted. */
   readonly client: number;
 }
 
@@ -65,14 +63,14 @@ interface Undo {
 export class ProducerState {
   readonly transactions = new OpenTransactions();
   readonly #memory: ProducerMemory | undefined;
-  /** Changed by #set alone. */
+  /** Modified only by #set. */
   readonly #entries = new Map<number, ProducerEntry>();
   readonly #refused: RefusedSequences;
-  /** Appends that are not durable yet, oldest first; those before `#undoStart` are done with. */
+  /** Non-durable appends, oldest first. Entries before `#undoStart` are already durable. */
   #undo: Undo[] = [];
   #undoStart = 0;
 
-  /** @param memory where the entries count; without it there may be any number */
+  /** @param memory the limit that entries are charged to. Without it, they are unlimited. */
   constructor(memory?: ProducerMemory) {
     this.#memory = memory;
     this.#refused = new RefusedSequences(memory?.noted);
@@ -90,7 +88,7 @@ export class ProducerState {
     return this.#entries.entries();
   }
 
-  /** Whether the batch may be appended. Changes nothing. */
+  /** Validates the batch without changing any state. */
   check(batch: SequencedBatch, verification?: Verification): SequenceVerdict {
     const entry = this.#entries.get(batch.producerId);
     const refused =
@@ -100,29 +98,34 @@ export class ProducerState {
     return checkSequenced(entry, batch, { lowestSequence, bumpsEpochs: verification?.bumpsEpochs ?? false });
   }
 
-  /** The log did not take a batch that `check` had allowed: no later one of an unknown producer goes first. */
+  /**
+   * Records that the log rejected a valid batch, so that an unknown producer's later batches cannot overtake
+   * it.
+   */
   refused(batch: SequencedBatch): void {
     if (batch.baseSequence >= 0 && !this.#entries.has(batch.producerId))
       this.#refused.note(batch.producerId, batch.producerEpoch, batch.baseSequence);
   }
 
-  /** Whether the batch comes from an older epoch than the known one. */
+  /** Returns an error if the batch's epoch is older than the producer's current epoch. */
   checkEpoch(batch: SequencedBatch): Refused | undefined {
     return checkEpoch(this.#entries.get(batch.producerId), batch);
   }
 
-  /** Why the marker may not be appended. Changes nothing. */
+  /** Validates the marker without changing any state. */
   checkMarker(marker: TransactionMarker): Refused | undefined {
     return checkMarker(this.#entries.get(marker.producerId), marker);
   }
 
-  /** Whether a transaction of this very epoch is open: its next batch continues it. */
+  /** Whether the producer has an open transaction with exactly this epoch. */
   isInTransaction(producerId: number, producerEpoch: number): boolean {
     const entry = this.#entries.get(producerId);
     return entry !== undefined && entry.transactionFirstOffset >= 0 && entry.epoch === producerEpoch;
   }
 
-  /** Notes an append that `check` allowed, made at `nowMs` (broker time); it can be undone until `durable` passes it. */
+  /**
+   * Records an append that `check` allowed. `nowMs` is the broker time. It can be undone until it is durable.
+   */
   append(
     batch: SequencedBatch,
     baseOffset: number,
@@ -136,7 +139,7 @@ export class ProducerState {
     this.#put(batch, before, baseOffset, timestamp, nowMs, client);
   }
 
-  /** Notes a marker that `checkMarker` allowed, appended at `offset`. Returns the transaction that it aborts. */
+  /** Records a marker that `checkMarker` allowed. Returns the aborted transaction, if any. */
   appendMarker(
     marker: LoggedMarker,
     offset: number,
@@ -151,12 +154,12 @@ export class ProducerState {
     return this.replayMarker(marker, offset, timestamp, nowMs);
   }
 
-  /** Takes in a batch that is durable, at recovery. */
+  /** Applies a durable batch during recovery. */
   replay(batch: SequencedBatch, baseOffset: number, timestamp: number, nowMs: number): void {
     this.#put(batch, this.#entries.get(batch.producerId), baseOffset, timestamp, nowMs, NO_CLIENT);
   }
 
-  /** Takes in a marker that is durable, at recovery. Returns the transaction that it aborts. */
+  /** Applies a durable marker during recovery. Returns the aborted transaction, if any. */
   replayMarker(
     marker: LoggedMarker,
     offset: number,
@@ -182,7 +185,7 @@ export class ProducerState {
     return { producerId, firstOffset, lastOffset: offset, lastStableOffset };
   }
 
-  /** Puts an entry as it was stored. */
+  /** Restores an entry from a snapshot. */
   load(producerId: number, entry: ProducerEntry): void {
     this.#set(producerId, entry);
     if (entry.transactionFirstOffset >= 0) this.transactions.begin(producerId, entry.transactionFirstOffset);
@@ -196,7 +199,7 @@ export class ProducerState {
     this.#undoStart = 0;
   }
 
-  /** All below `endOffset` can no longer be undone. */
+  /** Drops the undo records before `endOffset`, which is now durable. */
   durable(endOffset: number): void {
     this.transactions.durable(endOffset);
     while (
@@ -213,7 +216,7 @@ export class ProducerState {
     }
   }
 
-  /** Takes back everything from `endOffset` on. */
+  /** Undoes all appends from `endOffset` on. */
   discard(endOffset: number): void {
     this.transactions.discard(endOffset);
     while (this.#undo.length > this.#undoStart) {
@@ -225,7 +228,10 @@ export class ProducerState {
     }
   }
 
-  /** Forgets producers that have not written since `oldestMs`, of those that may go. Returns how many. */
+  /**
+   * Removes producers that have been idle since `oldestMs` and have no open transaction or pending append.
+   * Returns their number.
+   */
   expire(oldestMs: number): number {
     const pending = this.pending();
     let count = 0;
@@ -238,14 +244,14 @@ export class ProducerState {
     return count;
   }
 
-  /** Producers with appends that are not durable. */
+  /** Returns the IDs of the producers that have non-durable appends. */
   pending(): ReadonlySet<number> {
     const pending = new Set<number>();
     for (let i = this.#undoStart; i < this.#undo.length; i++) pending.add((this.#undo[i] as Undo).producerId);
     return pending;
   }
 
-  /** Only for a producer that has no open transaction and is not pending. */
+  /** The producer must have no open transaction and no pending append. */
   forget(producerId: number): void {
     this.#set(producerId, undefined);
   }
@@ -257,7 +263,7 @@ export class ProducerState {
     this.#memory?.changed(this, before, entry);
   }
 
-  /** The first batch of the producer is lost. */
+  /** Removes a producer whose first batch was discarded, and records that batch's sequence. */
   #forgetLost(producerId: number): void {
     const lost = this.#entries.get(producerId);
     this.#set(producerId, undefined);

@@ -1,8 +1,6 @@
-// A batch in another codec (`compression.type` other than `producer`): header and records stay what they were: offsets, timestamps, headers, producer id, epoch and sequence, and whether it is transactional.
-//
-//   [ header | records ]  ---->  [ header, codec and CRC anew | records in the other codec ]
-//
-// A batch that is in the topic's codec already is not touched, whatever level it was compressed at.
+// Recompression applies when `compression.type` is not `producer`. Only the codec, size, max timestamp and
+// CRC in the header change. A batch that already uses the topic's codec is left as is, whatever its
+// compression level.
 import { codecId, type CodecName } from '@moldau/protocol/compression/codec.ts';
 import {
   batchAttributes,
@@ -23,13 +21,13 @@ import type { TopicConfig } from '../settings/topic-config.ts';
 
 export interface Recompression {
   readonly codec: CodecName;
-  /** Undefined: the codec's own. */
+  /** Undefined selects the codec's default. */
   readonly level: number | undefined;
 }
 
 type Compression = Pick<TopicConfig, 'compressionType' | 'compressionGzipLevel' | 'compressionZstdLevel'>;
 
-/** What has to become of the batch by the topic's settings; undefined: it stays as it is. */
+/** Returns the codec and level that the topic requires, or undefined if the batch needs no recompression. */
 export function recompressionOf(batch: Uint8Array, config: Compression): Recompression | undefined {
   const { compressionType } = config;
   if (compressionType === 'producer') return undefined;
@@ -38,13 +36,13 @@ export function recompressionOf(batch: Uint8Array, config: Compression): Recompr
   return { codec, level: levelOf(codec, config) };
 }
 
-/** snappy has no levels, and the library for LZ4 offers none. */
+/** Snappy has no levels, and the LZ4 library does not expose them. */
 function levelOf(codec: CodecName, config: Compression): number | undefined {
   if (codec === 'gzip') return config.compressionGzipLevel;
   return codec === 'zstd' ? config.compressionZstdLevel : undefined;
 }
 
-/** The batch with its records in the other codec; `records` is what they are now. */
+/** Builds a copy of the batch around `records`, which are already compressed with `codec`. */
 export function withRecords(
   batch: Uint8Array,
   codec: CodecName,

@@ -1,7 +1,10 @@
-// Sequences of producers that a partition does not know, whose first batch was refused or lost (the disk was full, say): of an unknown producer any sequence
-// would be taken, so that a later batch on its way could get in before the first is sent again, and the first never.
+// Remembers the first sequence of an unknown producer whose batch was rejected or discarded, for example on a
+// full disk.
 //
-// Must stay true: memory is bounded; what is forgotten only makes the partition as lenient as it is with producers it has never heard of.
+// An unknown producer may start at any sequence. Without this, a later in-flight batch could be appended
+// before the retry of the first, which would then be lost.
+//
+// Invariant: memory is bounded. After an eviction, the producer is treated like any unknown producer.
 import { NotedProducers } from './noted-producers.ts';
 
 interface RefusedSequence {
@@ -13,12 +16,12 @@ export class RefusedSequences {
   readonly #byProducer = new Map<number, RefusedSequence>();
   readonly #noted: NotedProducers;
 
-  /** @param noted where they count, with those of other partitions */
+  /** @param limit the entry limit shared by all partitions */
   constructor(noted = new NotedProducers(Infinity)) {
     this.#noted = noted;
   }
 
-  /** Of the newest epoch the smallest counts. */
+  /** Records a rejected sequence. Only the lowest sequence of the newest epoch is retained. */
   note(producerId: number, epoch: number, sequence: number): void {
     const known = this.#byProducer.get(producerId);
     if (known !== undefined && (known.epoch > epoch || (known.epoch === epoch && known.sequence <= sequence)))
@@ -32,7 +35,7 @@ export class RefusedSequences {
     this.#noted.changed(before, this.#byProducer.size);
   }
 
-  /** The smallest sequence that may come next; undefined: any. */
+  /** Returns the sequence that must be appended first, or undefined if any is allowed. */
   lowest(producerId: number, epoch: number): number | undefined {
     const known = this.#byProducer.get(producerId);
     return known?.epoch === epoch ? known.sequence : undefined;

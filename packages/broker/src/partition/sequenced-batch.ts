@@ -1,4 +1,3 @@
-// What the header of a batch tells of its producer.
 import {
   batchBaseSequence,
   batchIsTransactional,
@@ -7,10 +6,11 @@ import {
   batchProducerId,
 } from '@moldau/protocol/records/batch-header.ts';
 
+/** The producer fields of a batch header. */
 export interface SequencedBatch {
   readonly producerId: number;
   readonly producerEpoch: number;
-  /** -1 for a batch of a coordinator (offsets of a transaction): then only its epoch counts. */
+  /** -1 for a coordinator's batch of transactional offsets, of which only the epoch is checked. */
   readonly baseSequence: number;
   readonly lastOffsetDelta: number;
   readonly transactional: boolean;

@@ -1,14 +1,22 @@
-// The end of a transaction in one partition, as the transaction coordinator orders it (WriteTxnMarkers) and as a control batch keeps it.
+// A transaction marker ends a transaction in one partition. The coordinator sends it in WriteTxnMarkers, and
+// the log stores it as a control batch.
 //
-// Must stay true: a marker is written only while the producer's epoch allows it, so that one which comes late never ends a later transaction.
+// Invariant: a marker is written only if its producer epoch is valid, so a late marker never ends a later
+// transaction.
 
 export interface TransactionMarker {
   readonly producerId: number;
-  /** With transaction version 2 already raised by one: a batch of the transaction that arrives behind its marker is fenced (KIP-890). */
+  /**
+   * With transaction version 2 this is already bumped, which fences batches that arrive after the marker
+   * (KIP-890).
+   */
   readonly producerEpoch: number;
-  /** The leader epoch of the coordinator's partition: a coordinator that was replaced is fenced by it. */
+  /** The leader epoch of the coordinator's partition, which fences former coordinators. */
   readonly coordinatorEpoch: number;
   readonly committed: boolean;
-  /** The `transaction.version` that the transaction runs under: 0 and 1 allow a marker with the epoch of the batches, 2 asks for a larger one. */
+  /**
+   * The transaction's `transaction.version`. With 0 and 1, the marker may have the epoch of the batches. With
+   * 2, it must be higher.
+   */
   readonly transactionVersion: number;
 }

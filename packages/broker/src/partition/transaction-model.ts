@@ -1,4 +1,4 @@
-// For tests: what transactions mean, worked out from the whole log the slow and obvious way, and how a read_committed consumer reads.
+// A naive reference model of transactions and of a read_committed consumer, for tests.
 import {
   batchBaseOffset,
   batchIsControl,
@@ -12,16 +12,16 @@ import type { AbortedTransaction } from '../log/aborted-transaction.ts';
 import { loggedMarker } from '../log/logged-marker.ts';
 
 export interface Understood {
-  /** The first offset of an open transaction, or the end. */
+  /** The first offset of the oldest open transaction, or the end offset. */
   readonly lastStableOffset: number;
   readonly aborted: readonly Pick<AbortedTransaction, 'producerId' | 'firstOffset' | 'lastOffset'>[];
-  /** Values of the records that are committed or belong to no transaction, by offset. */
+  /** The values of committed and non-transactional records, by offset. */
   readonly committed: ReadonlyMap<number, string>;
-  /** First offsets of the transactions that are open, by producer. */
+  /** The first offset of each open transaction, by producer ID. */
   readonly open: ReadonlyMap<number, number>;
 }
 
-/** Takes in all of a log from `startOffset` on. */
+/** Computes the transaction state by scanning the whole log. */
 export function understand(log: Uint8Array, startOffset: number, endOffset: number): Understood {
   const open = new Map<number, { first: number; records: Map<number, string> }>();
   const aborted: Pick<AbortedTransaction, 'producerId' | 'firstOffset' | 'lastOffset'>[] = [];
@@ -57,7 +57,9 @@ export function understand(log: Uint8Array, startOffset: number, endOffset: numb
   };
 }
 
-/** What a consumer hands to its application of one fetched piece, from `fetchOffset` on: it drops what the list of aborted transactions names. */
+/**
+ * Returns the records from `fetchOffset` on that a consumer delivers after it drops the aborted transactions.
+ */
 export function readCommitted(
   bytes: Uint8Array,
   fetchOffset: number,

@@ -11,7 +11,7 @@ import {
 
 const soon = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-/** Verifications whose coordinator is the test, and which say what became of each batch. */
+/** A fixture in which the test acts as the coordinator. It records the outcome of each batch. */
 class Transcript {
   readonly said: string[] = [];
   /** Epochs of open transactions, by producer. */
@@ -24,7 +24,7 @@ class Transcript {
     (batch) => this.open.get(batch.producerId) === batch.producerEpoch,
   );
 
-  /** How often the end of the last transaction is waited for. */
+  /** How many CONCURRENT_TRANSACTIONS retries are allowed. */
   pauses = 0;
   readonly paused: (() => void)[] = [];
 

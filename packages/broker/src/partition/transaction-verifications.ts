@@ -1,46 +1,51 @@
-// Before the first batch of a transaction is appended, the transaction's coordinator is asked whether the partition is part of it, or made to add it
-// (KIP-890): no partition ever holds an open transaction that its coordinator does not know, and which nobody would end.
+// Holds back the first batch of a transaction until the coordinator has verified or added the partition
+// (KIP-890). This prevents hanging transactions that the coordinator does not know about.
 //
-//   batch of a transaction ---> continues one that is open here ---------------------------------------> append
-//          |
-//          +--> coordinator asked ------ answer: yes ------- nothing ended the transaction here -------> append
-//                 |        ^                |                              |
-//                 |        later batches    answer: error                  a marker came in between
-//                 |        wait behind      all get it                     all get INVALID_TXN_STATE (version 2: asked again)
-//                 +--------+
+// A batch that continues an open transaction is appended directly. Otherwise the partition sends one request
+// to the coordinator, and later batches of the producer queue up. The response applies to all of them:
+// - Success: they are appended.
+// - CONCURRENT_TRANSACTIONS: the markers of the previous transaction are still being written. The partition
+//   retries after a short delay, which is faster than the producer's own backoff.
+// - Any other error: they are rejected with it.
 //
-// The answer to an end comes before its markers: a producer that goes on at once finds its last transaction under way still (CONCURRENT_TRANSACTIONS).
-// That is waited for here for a moment, and asked again, rather than have the producer wait longer.
+// A marker appended in the meantime invalidates a success, and the batches fail with INVALID_TXN_STATE. With
+// transaction version 2 they are verified again instead. That marker belongs to the previous transaction,
+// because a marker of the current one would fence the batch with a newer epoch.
 //
-// With version 2 a marker that comes in between is that of the last transaction, whose end the coordinator may have waited for before it answered: its own would
-// carry a newer epoch, by which the batch is fenced. So it is asked for again rather than refused.
+// The lowest submitted sequence is retained until a batch is appended. If an unknown producer's first batch
+// fails verification, a later batch must not be appended in its place.
 //
-// The smallest sequence that was asked for is kept until a batch gets in: when the coordinator refuses the first batch of an unknown producer and takes
-// a later one, that one must not be appended in its place.
-//
-// Must stay true: batches of a producer are appended in the order in which they came; the answer is used only if no marker has been appended since it was
-// asked for; what is kept here is no state of the log and is never undone.
+// Invariants:
+// - A producer's batches are appended in arrival order.
+// - A response is used only if no marker was appended since the request.
+// - This state is not part of the log and is never rolled back.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { NotedProducers } from './noted-producers.ts';
 import type { Verification } from './producer-rules.ts';
 import type { SequencedBatch } from './sequenced-batch.ts';
 
-/** How many batches of one producer wait behind a question: more than a client has in flight (`max.in.flight.requests.per.connection`). */
+/**
+ * Maximum number of a producer's batches queued for one verification. Exceeds
+ * `max.in.flight.requests.per.connection`.
+ */
 export const MAX_BATCHES_BEHIND_VERIFICATION = 32;
 
-/** Why a batch is refused whose transaction ended before it got in. */
+/** The error message for a batch whose transaction ended before it could be appended. */
 export const ENDED = 'The transaction of the batch has ended here since its coordinator was asked.';
 const NEVER: Verified = () => false;
 
-/** Whom to ask, and whether the answer may still be used. */
+/** Connects a batch to its transaction coordinator. */
 export interface TransactionGate {
-  /** Resolves to NONE, or to the error that the producer gets; never rejects. */
+  /** Resolves with NONE or with the error for the producer. Never rejects. */
   ask(): Promise<ErrorCode>;
-  /** The end of the producer's last transaction is under way: resolves when it is time to ask again; undefined when it has taken too long. */
+  /**
+   * Called on CONCURRENT_TRANSACTIONS. Resolves when it is time to retry. Returns undefined if the retry time
+   * is used up.
+   */
   pause(): Promise<void> | undefined;
-  /** Whether this broker leads the partition still: the answer may take a while. */
+  /** Whether this broker is still the leader, which may change while the request is in flight. */
   leads(): boolean;
-  /** The transaction runs under version 2: each begins with an epoch of its own, and so with sequence 0. */
+  /** True for transaction version 2, in which each transaction has a new epoch and starts at sequence 0. */
   readonly bumpsEpochs: boolean;
 }
 
@@ -48,11 +53,14 @@ export interface TransactionGate {
 export interface UnverifiedBatch {
   readonly batch: SequencedBatch;
   readonly gate: TransactionGate;
-  /** It may be appended as long as `verified` holds, or is refused for this reason. Called once. */
+  /**
+   * Called once. With NONE, the batch may be appended while `verified` returns true. Otherwise it is
+   * rejected.
+   */
   settle(error: ErrorCode, message: string | null, verified: Verified): void;
 }
 
-/** Whether the transaction that was verified can still be the one of the batch: no marker has ended it since. */
+/** Returns true while no marker has ended the verified transaction. */
 export type Verified = () => boolean;
 
 interface ProducerVerification extends Verification {
@@ -60,11 +68,14 @@ interface ProducerVerification extends Verification {
   lowestSequence: number;
   bumpsEpochs: boolean;
   readonly sinceMs: number;
-  /** In the order in which they came; the first is the one that was asked for. Empty: nobody is being asked. */
+  /** In arrival order. The first batch triggered the request. Empty if no request is in flight. */
   waiting: UnverifiedBatch[];
-  /** So many of them, the first, came before it became void: the answer is about them. */
+  /** The number of leading batches that arrived before invalidation. The response applies only to them. */
   answered: number;
-  /** A batch or a marker of the producer was appended: the answer that is on its way says nothing about what comes later. */
+  /**
+   * True once a batch or marker of the producer was appended. The in-flight response does not apply to later
+   * batches.
+   */
   isVoid: boolean;
 }
 
@@ -74,19 +85,19 @@ export class TransactionVerifications {
   readonly #continues: (batch: SequencedBatch) => boolean;
   #noted: NotedProducers;
 
-  /** @param noted where they count, with those of other partitions */
+  /** @param limit the entry limit shared by all partitions */
   constructor(continues: (batch: SequencedBatch) => boolean, noted = new NotedProducers(Infinity)) {
     this.#continues = continues;
     this.#noted = noted;
   }
 
-  /** What a batch of the producer has to respect besides the producer's state. */
+  /** Returns the verification state that the producer's next batch must be checked against, if any. */
   of(producerId: number): Verification | undefined {
     const known = this.#byProducer.get(producerId);
     return known?.isVoid === false ? known : undefined;
   }
 
-  /** Settles the batch once it is verified: at once if it continues an open transaction. */
+  /** Calls the batch's `onVerified`, synchronously if the batch continues an open transaction. */
   verify(unverified: UnverifiedBatch, nowMs: number): void {
     const { batch, gate } = unverified;
     const known = this.#byProducer.get(batch.producerId);
@@ -113,11 +124,11 @@ export class TransactionVerifications {
     });
   }
 
-  /** The marker of the last transaction may have come meanwhile: this question is about what comes behind it, and about all who wait. */
+  /** Retries for all queued batches. The previous transaction's marker may have arrived in the meantime. */
   #askAgain(before: ProducerVerification, first: UnverifiedBatch): void {
     let asked = before;
     if (before.isVoid) {
-      // What was answered before the marker, and is on its way to the log still, stays void.
+      // Use a new object, so that batches verified before the marker and not yet appended stay invalid.
       asked = { ...before, isVoid: false };
       before.waiting = [];
       this.#set(first.batch.producerId, asked);
@@ -127,7 +138,7 @@ export class TransactionVerifications {
     this.#ask(asked, first);
   }
 
-  /** A batch or a marker of a transaction of the producer was appended. */
+  /** Called when a transactional batch or a marker of the producer is appended. */
   appended(producerId: number): void {
     const known = this.#byProducer.get(producerId);
     if (known === undefined) return;
@@ -135,13 +146,15 @@ export class TransactionVerifications {
     if (known.waiting.length === 0) this.#set(producerId, undefined);
   }
 
-  /** Forgets refused sequences that are older than `oldestMs`. */
+  /** Removes idle entries created before `oldestMs`. */
   expire(oldestMs: number): void {
     for (const [producerId, each] of this.#byProducer)
       if (each.sinceMs < oldestMs && each.waiting.length === 0) this.#forget(producerId, each);
   }
 
-  /** The partition is deleted, and counts no more. Whoever waits is answered still. */
+  /**
+   * Releases the entries from the shared limit when the partition is removed. Queued batches still complete.
+   */
   leave(): void {
     this.#noted.changed(this.#byProducer.size, 0);
     this.#noted = new NotedProducers(Infinity);
@@ -171,7 +184,7 @@ export class TransactionVerifications {
     }
   }
 
-  /** A marker would not find it any more: what was answered and is not appended yet must not count on hearing of one. */
+  /** Also invalidates the entry, because a later marker could no longer do so. */
   #forget(producerId: number, known: ProducerVerification): void {
     known.isVoid = true;
     this.#set(producerId, undefined);
@@ -207,7 +220,7 @@ export class TransactionVerifications {
     for (const [i, unverified] of waiting.entries()) {
       const { batch, gate } = unverified;
       const verified = (): boolean => !asked.isVoid || this.#continues(batch);
-      // The answer is not about another epoch, nor about the next transaction.
+      // The response does not apply to another epoch or to the next transaction.
       if (i >= answered || batch.producerEpoch !== first.producerEpoch) others.push(unverified);
       else if (!gate.leads())
         unverified.settle(ErrorCode.NOT_LEADER_OR_FOLLOWER, 'Another broker leads the partition now.', NEVER);

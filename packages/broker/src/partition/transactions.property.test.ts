@@ -1,4 +1,5 @@
-// Any interleaving of producers, commits, aborts, failed commits, deletions and restarts, against the model that reads the whole log the slow way.
+// Compares a real partition with the reference model under random writes, markers, failed group commits,
+// deletions and restarts.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
@@ -39,7 +40,10 @@ type Step =
       readonly kind: 'restart';
       readonly how: 'reopen' | 'kill' | 'powerCut';
       readonly lose: 'nothing' | 'snapshots' | 'newest-snapshot' | 'index' | 'part-of-index';
-      /** For a kill or a power cut: so many calls of the disk into a checkpoint; undefined: none is under way. */
+      /**
+       * For a kill or power cut, the number of disk calls into a checkpoint at which it strikes. Undefined if
+       * no checkpoint is running.
+       */
       readonly into: number | undefined;
     };
 
@@ -100,13 +104,13 @@ function testConfig(): TopicConfig {
 class TransactionWorld {
   readonly log: LogWorld;
   readonly producers: Producer[] = [];
-  /** Values of records by offset that were acknowledged. */
+  /** The values of acknowledged records, by offset. */
   readonly acknowledged = new Map<number, string>();
-  /** Every durable batch there ever was, by offset. */
+  /** Every batch that was ever durable, by offset. */
   readonly history = new Map<number, Uint8Array>();
-  /** There may be no snapshot of what was deleted: it is not known any more. */
+  /** True if a crash may have lost the snapshot that covered deleted records. */
   forgetful = false;
-  /** Files are ahead of what the checkpoint says of them. */
+  /** True if the files contain data that the last checkpoint does not cover. */
   uncovered = false;
   partition!: Partition;
   #value = 0;
@@ -131,7 +135,7 @@ class TransactionWorld {
     for (const each of this.producers) this.#takeStateOf(each);
   }
 
-  /** A producer goes on as its coordinator would have it: with what the partition has, or a new epoch. */
+  /** Resynchronizes the model producer's epoch and sequence with the partition. */
   #takeStateOf(producer: Producer): void {
     const entry = this.partition.producers.get(producer.id);
     producer.epoch = Math.max(producer.epoch, entry?.epoch ?? 0);
@@ -203,7 +207,7 @@ class TransactionWorld {
     });
   }
 
-  /** The next group commit finds no space: all of it is discarded. */
+  /** Fails the next group commit with a full disk, which discards all of it. */
   async fail(): Promise<void> {
     await this.log.settle(20);
     this.log.disk.faults.fail({ operation: 'write', path: '/wal/', code: 'NO_SPACE', times: Infinity });
@@ -230,7 +234,7 @@ class TransactionWorld {
     await this.open();
   }
 
-  /** Begins a checkpoint, which gets as far as `calls` calls of the disk. */
+  /** Starts a checkpoint and runs it for `calls` disk calls. */
   async beginCheckpoint(calls: number): Promise<void> {
     this.uncovered = true;
     void this.#local.state.context.checkpointed(this.#local).catch(() => {});
@@ -238,7 +242,7 @@ class TransactionWorld {
     for (let i = 0; i < 100 && this.log.calls.length - before < calls; i++) await this.log.settle(0.05);
   }
 
-  /** Snapshots and indexes are derived: the log is enough. */
+  /** Deletes or corrupts snapshots or indexes, which must be recoverable from the log. */
   async lose(what: (Step & { kind: 'restart' })['lose']): Promise<void> {
     const { disk } = this.log;
     const names = await this.log.names('topic-0');
@@ -269,7 +273,7 @@ class TransactionWorld {
       this.history.set(batchBaseOffset(whole, at), whole.subarray(at, at + batchSizeInBytes(whole, at)));
     const batches = [...this.history].sort(([a], [b]) => a - b).map(([, batch]) => batch);
     const expected = understand(Buffer.concat(batches), start, end);
-    // Of a transaction whose batches were all deleted only a snapshot tells.
+    // Only a snapshot knows about a transaction whose batches have all been deleted.
     const known = this.forgetful ? understand(whole, start, end) : expected;
     assert(
       stable >= expected.lastStableOffset && stable <= known.lastStableOffset,
@@ -334,7 +338,7 @@ test('what read_committed sees is what the whole log means, through failed commi
   );
 });
 
-/** Calls of the disk in the checkpoint of the test below, and some more. */
+/** Slightly more than the number of disk calls in the checkpoint below. */
 const CHECKPOINT_CALLS = 45;
 
 for (const how of ['kill', 'powerCut'] as const) {
@@ -342,7 +346,7 @@ for (const how of ['kill', 'powerCut'] as const) {
     for (let into = 0; into <= CHECKPOINT_CALLS; into++) {
       const world = new TransactionWorld(await LogWorld.start({ walFileBytes: 16 * KB }, into));
       await world.open();
-      // The second round writes on in a file that is there.
+      // The second round appends to an existing file.
       for (let round = 0; round < 2; round++) {
         world.write(world.producers[0]!, 2, true);
         world.end(world.producers[0]!, false);

@@ -1,7 +1,8 @@
-// The connections that brokers of this process have opened to each other, so that the broker at the other end knows whom it talks to without a
-// password: between two addresses there is one connection at most.
+// Tracks the connections between brokers of this process, so that the accepting broker can trust them without
+// authentication. A pair of addresses identifies at most one TCP connection.
 //
-// Must stay true: both ends count. Any program of the machine may get the same port of its own for a connection to another place.
+// Invariant: both endpoints are compared. Another process on the machine can use the same local port to reach
+// a different address.
 import type { Address, Connection } from '@moldau/runtime';
 
 type Ends = Pick<Connection, 'local' | 'remote'>;
@@ -17,7 +18,7 @@ export class OwnConnections {
     this.#held.delete(keyOf(local, remote));
   }
 
-  /** Whether an accepted connection is one of them. */
+  /** Whether an accepted connection was opened by a broker of this process. */
   has({ local, remote }: Ends): boolean {
     return this.#held.size > 0 && this.#held.has(keyOf(remote, local));
   }

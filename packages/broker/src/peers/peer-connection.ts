@@ -1,13 +1,13 @@
-// One broker's connection to another: made when it is first needed, and again after it broke, with requests sent one behind the other and answers
-// matched by correlation id.
+// A connection from this broker to another. It connects on first use and reconnects after a failure. Requests
+// are pipelined, and responses are matched by correlation ID.
 //
-//   idle --request--> connecting, logging in --> open --cut, time-out, close--> idle (requests that wait are rejected)
-//                         | refused
-//                         +--> idle, and for a while every request is rejected at once: the back-off, doubled with each failure in a row
+//   idle --request--> connecting, authenticating --> open --disconnect, timeout--> idle (requests rejected)
+//                         | failure
+//                         +--> idle; requests are rejected immediately during an exponential backoff
 //
-// Must stay true:
-//   - whoever asks gets an answer or a PeerError, once, and within `requestTimeoutMs` by the clock;
-//   - nothing is sent again from here: whoever asks knows whether that is right.
+// Invariants:
+// - Every request gets exactly one response or PeerError, within `requestTimeoutMs`.
+// - Requests are never retried here, because only the caller knows whether that is safe.
 import { Reader, responseHeaderVersion, type Codec } from '@moldau/protocol';
 import { requestFrame } from '@moldau/protocol/request-frame.ts';
 import type { Address, Clock, Connection, ConnectionHandler, Dialer, Random, Timer } from '@moldau/runtime';
@@ -16,9 +16,8 @@ import type { OwnConnections } from './own-connections.ts';
 import { logInToPeer } from './peer-login.ts';
 import { PeerError, type PeerErrorCode } from './peers.ts';
 
-/** The largest answer in bytes that is taken. */
 const MAX_ANSWER_BYTES = 16 * 1024 * 1024;
-/** Requests that may wait for an answer at once; more are rejected as UNREACHABLE. */
+/** Maximum number of pending requests. Further ones are rejected as UNREACHABLE. */
 const MAX_WAITING = 1_000;
 const LENGTH_SIZE = 4;
 const CORRELATION_ID_SIZE = 4;
@@ -28,11 +27,11 @@ export interface PeerConnectionOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly clientId: string;
-  /** Told of the connection, so that the other broker knows whose it is. */
+  /** The connection is registered here, so that a broker of the same process recognizes it. */
   readonly ownConnections: OwnConnections;
-  /** Where the broker listens now; undefined when there is no such broker. */
+  /** Returns the broker's current address, or undefined if the broker is unknown. */
   address(): Address | undefined;
-  /** What this process shows the other broker's; undefined: it is the same process. */
+  /** The credentials for authenticating to another process. Undefined if all brokers run in this process. */
   readonly members: Membership | undefined;
   readonly requestTimeoutMs: number;
   readonly reconnectBackoffMs: number;
@@ -48,9 +47,9 @@ interface Waiting {
 export class PeerConnection {
   readonly #options: PeerConnectionOptions;
   readonly #waiting = new Map<number, Waiting>();
-  /** Frames to be sent once the connection is there. */
+  /** Frames to send once the connection is ready. */
   #unsent: Uint8Array[] = [];
-  /** Once this broker has logged in over it. */
+  /** Set once the connection is authenticated. */
   #connection: Connection | undefined;
   #loggingIn: Connection | undefined;
   #connecting = false;
@@ -63,7 +62,7 @@ export class PeerConnection {
     this.#options = options;
   }
 
-  /** @throws PeerError (rejects) */
+  /** Sends a request and decodes its response. Rejects with a PeerError. */
   async request<Request, Response>(
     request: Codec<Request>,
     response: Codec<Response>,
@@ -83,7 +82,10 @@ export class PeerConnection {
     }
   }
 
-  /** The other broker is no part of the cluster any more. It may never answer, and never end the connection, either: its machine has no power. */
+  /**
+   * Fails pending requests after the broker has left the cluster. A powered-off machine neither responds nor
+   * closes the connection.
+   */
   left(): void {
     this.#end('UNKNOWN_BROKER', 'it is no part of the cluster any more');
   }
@@ -104,7 +106,7 @@ export class PeerConnection {
     return this.#send(frameOf, this.#connection);
   }
 
-  /** @param over undefined: as soon as there is a connection */
+  /** @param connection if undefined, the request is sent once a connection is ready */
   #send(frameOf: (correlationId: number) => Uint8Array, over: Connection | undefined): Promise<Uint8Array> {
     const { clock, requestTimeoutMs } = this.#options;
     const correlationId = this.#nextCorrelationId++;
@@ -201,7 +203,7 @@ export class PeerConnection {
     waiting.resolve(answer);
   }
 
-  /** An answer that does not come holds up all that follow: the connection is of no use any more. */
+  /** A missing response blocks all later ones, so the connection is closed. */
   #timedOut(correlationId: number): void {
     const waiting = this.#waiting.get(correlationId);
     if (waiting === undefined) return;
@@ -210,7 +212,7 @@ export class PeerConnection {
     this.#end('UNREACHABLE', 'an earlier request was not answered in time');
   }
 
-  /** Breaks the connection off and rejects whoever waits. */
+  /** Closes the connection and rejects all pending requests. */
   #end(code: PeerErrorCode, reason: string): void {
     const connection = this.#connection ?? this.#loggingIn;
     this.#connection = undefined;
@@ -229,7 +231,7 @@ export class PeerConnection {
 const rejected = (code: PeerErrorCode, reason: string): Promise<never> =>
   Promise.reject(new PeerError(code, reason));
 
-/** Cuts the stream into answers: a length, a correlation id, and what follows it. */
+/** Splits the byte stream into response frames: a length, a correlation ID and the remaining bytes. */
 class AnswerReader {
   readonly #onAnswer: (correlationId: number, answer: Uint8Array) => void;
   #chunks: Buffer[] = [];
@@ -239,9 +241,9 @@ class AnswerReader {
     this.#onAnswer = onAnswer;
   }
 
-  /** @throws Error when what comes is no answer */
+  /** @throws Error if a frame has an invalid length */
   push(chunk: Uint8Array): void {
-    // The chunk is reused by the network once this returns.
+    // Copy the chunk, because the network layer reuses it after this call.
     this.#chunks.push(Buffer.from(chunk));
     this.#bytes += chunk.length;
     while (this.#bytes >= LENGTH_SIZE) {

@@ -1,4 +1,4 @@
-// Brokers that ask each other, over a network on which answers are lost, connections are cut and peers are slow.
+// Tests broker-to-broker requests with lost responses, disconnects and slow peers.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ApiKey, Reader, Writer, requestHeaderVersion, responseHeaderVersion } from '@moldau/protocol';
@@ -21,7 +21,7 @@ import { PeerError } from './peers.ts';
 const ADDRESS = { host: 'b', port: 9 };
 const WRITE_MARKERS = { request: writeTxnMarkersRequest, response: writeTxnMarkersResponse };
 
-/** What the other broker does with a request: answers it with these bytes, or not at all. */
+/** How the fake peer handles a request. It may reply or stay unresponsive. */
 type Behaviour = (
   request: WriteTxnMarkersRequest,
   reply: (response: WriteTxnMarkersResponse) => void,
@@ -33,9 +33,9 @@ interface World {
   readonly network: SimulatedNetwork;
   readonly peers: PeerConnections;
   behaviour: Behaviour;
-  /** The other broker is part of the cluster. */
+  /** Whether the peer is in the cluster metadata. */
   takesPart: boolean;
-  /** Connections that were made to the other broker. */
+  /** The number of connections that the peer has accepted. */
   connections: number;
   listen(): Promise<() => Promise<void>>;
   ask(producerId: number): Promise<string>;
@@ -108,7 +108,7 @@ const answer: Behaviour = (request, reply) =>
     }),
   );
 
-/** A broker that reads requests and writes answers, as far as these tests need one. */
+/** A minimal fake broker that serves WriteTxnMarkers. */
 function serve(connection: Connection, handle: Behaviour) {
   let received = Buffer.alloc(0);
   return {
@@ -139,7 +139,7 @@ function serve(connection: Connection, handle: Behaviour) {
   };
 }
 
-/** Runs the story for several seeds: bytes arrive in other pieces each time. */
+/** Runs a test with several seeds, so that the bytes arrive in different chunks. */
 function story(name: string, body: (world: World) => Promise<void>): void {
   void test(name, async () => {
     for (const seed of [1, 2, 3, 4, 5]) {

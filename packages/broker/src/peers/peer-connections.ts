@@ -1,5 +1,6 @@
-// The brokers' requests to each other over the network, in Kafka's own protocol: a connection to each broker that was asked for something. What a
-// broker asks of itself goes straight to its handler. All brokers are of one version, so that none asks another for its versions.
+// Implements Peers over the Kafka protocol, with one lazily opened connection per broker. A request to this
+// broker itself goes directly to its handler. All brokers run the same version, so there is no ApiVersions
+// negotiation.
 import type { Address, Clock, Dialer, Random } from '@moldau/runtime';
 import type { Membership } from '../security/sasl/membership.ts';
 import type { OwnConnections } from './own-connections.ts';
@@ -12,15 +13,18 @@ export interface PeerConnectionsOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly ownConnections: OwnConnections;
-  /** Where a broker really listens, which clients may be told otherwise; undefined when there is no such broker. */
+  /**
+   * Returns a broker's internal address, which may differ from its advertised one. Undefined if the broker is
+   * unknown.
+   */
   addressOf(brokerId: number): Address | undefined;
-  /** What this process shows a broker of another one; undefined for those of this process. */
+  /** Returns the credentials for authenticating to a broker, or undefined if it runs in this process. */
   members(brokerId: number): Membership | undefined;
-  /** Carries out a request of this broker to itself, in its highest version. */
+  /** Handles a request from this broker to itself, at the highest API version. */
   own(apiKey: number, request: unknown): Promise<unknown>;
-  /** How long an answer may take. */
+  /** Default 30 seconds. */
   readonly requestTimeoutMs?: number;
-  /** How long a broker that could not be reached is left alone, at first and at most. */
+  /** The initial and maximum backoff after a failed connection attempt. */
   readonly reconnectBackoffMs?: number;
   readonly reconnectBackoffMaxMs?: number;
 }
@@ -54,7 +58,7 @@ export class PeerConnections implements Peers {
     return this.#to(brokerId).request(request, response, message);
   }
 
-  /** The metadata say who is part of the cluster now: nobody waits for those who are not. */
+  /** Fails the pending requests to brokers that are no longer in the metadata. */
   brokersChanged(): void {
     for (const [id, connection] of this.#connections)
       if (this.#options.addressOf(id) === undefined) connection.left();

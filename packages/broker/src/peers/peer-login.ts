@@ -1,4 +1,4 @@
-// This broker logs in to one of another process: the side that asks (security/sasl/membership.ts).
+// The client side of SASL authentication between broker processes (see security/sasl/membership.ts).
 import type { Codec } from '@moldau/protocol';
 import {
   newSaslAuthenticateRequest,
@@ -19,7 +19,7 @@ export type Ask = <Request, Response>(
   message: Request,
 ) => Promise<Response>;
 
-/** @throws Error (rejects) when the other one does not belong to the cluster, or says that this one does not */
+/** Authenticates both sides. Rejects if either side cannot prove that it belongs to the cluster. */
 export async function logInToPeer(
   ask: Ask,
   { id, secret }: Membership,

@@ -1,32 +1,35 @@
-// Requests from one broker to another, the few that the brokers' own protocol needs: transaction markers to the leaders of partitions, and partitions
-// of a transaction to its coordinator; what share groups do, kept for the leaders by another coordinator, and records that they gave up; and whether a broker that
-// hears nothing of the cluster is still part of it. A broker may be asked by itself: that takes no connection.
+// The interface for broker-to-broker requests. They carry transaction markers, partition verifications, share
+// partition state, dead letters and cluster membership checks. A broker can send a request to itself, which
+// needs no connection.
 //
-// Must stay true: whoever waits gets an answer or a PeerError, never neither; nothing is sent again from here, so whoever asks again knows that twice is as good as once.
+// Invariants:
+// - Every request gets either a response or a PeerError.
+// - Requests are never retried here. A caller that retries must know that the request is idempotent.
 import type { Codec } from '@moldau/protocol';
 
-/** Both messages of one of Kafka's APIs. */
+/** The request and response codecs of a Kafka API. */
 export interface PeerApi<Request, Response> {
   readonly request: Codec<Request>;
   readonly response: Codec<Response>;
 }
 
 export interface Peers {
-  /** In the highest version: all brokers are of one program. @throws PeerError (rejects) */
+  /** Sends a request at the highest API version, which all brokers support. Rejects with a PeerError. */
   ask<Request, Response>(
     brokerId: number,
     api: PeerApi<Request, Response>,
     message: Request,
   ): Promise<Response>;
-  /** Ends every connection; requests that wait are rejected. */
+  /** Closes all connections and rejects pending requests. */
   close(): void;
 }
 
 /**
- * - `UNKNOWN_BROKER`  the metadata has no broker of that id, or not any more: the request may have been carried out
- * - `UNREACHABLE`     no connection, or it ended before the answer came: the request may have been carried out
- * - `TIMED_OUT`       no answer in time: likewise
- * - `CLOSED`          this broker stops
+ * After any of these errors, the request may or may not have been executed.
+ * - `UNKNOWN_BROKER`: the broker is not, or is no longer, in the metadata.
+ * - `UNREACHABLE`: connecting failed, or the connection closed before the response.
+ * - `TIMED_OUT`: no response arrived within the request timeout.
+ * - `CLOSED`: this broker is shutting down.
  */
 export type PeerErrorCode = 'UNKNOWN_BROKER' | 'UNREACHABLE' | 'TIMED_OUT' | 'CLOSED';
 

@@ -25,7 +25,7 @@ export interface RecoveryContext {
   readonly random: Random;
 }
 
-/** @throws DatabaseError, ObjectStoreError, MetadataError, or what `work` throws (rejects) */
+/** @throws DatabaseError, ObjectStoreError, MetadataError, or the error from `work` */
 export async function withCluster<Result>(
   options: RecoveryOptions,
   work: (context: RecoveryContext) => Promise<Result>,

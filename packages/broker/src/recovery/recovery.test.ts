@@ -26,7 +26,7 @@ import { verifyCluster } from './verify.ts';
 const server = await testDatabase('recovery');
 after(() => server.drop());
 
-/** Row `n` has offsets 10n to 10n + 9, in an object of its own. The ids are of the kind with plain CRCs. */
+/** Row `n` has offsets 10n to 10n + 9 in its own object. The object IDs use plain CRCs. */
 const ROWS = 8;
 const objectOf = (row: number): string => `00000000-0000-4000-8000-00000000000${row}`;
 

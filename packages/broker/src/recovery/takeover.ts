@@ -23,7 +23,7 @@ import { listLogObjects } from './verify.ts';
 const EPOCH_MARGIN = 1000;
 /** More producer ids than a cluster allocates during one generation. */
 const PRODUCER_IDS_PER_GENERATION = 2 ** 20;
-/** The old brokers look at the bucket once per interval. */
+/** The old brokers check the bucket once per interval. */
 const FENCING_INTERVALS = 2;
 
 const ADOPT: Statement = {
@@ -37,10 +37,10 @@ const ADOPT: Statement = {
 
 export interface TakeoverReport {
   /**
-   * - `done`              the database owns the bucket now
-   * - `already-owner`     it did before; nothing was changed
-   * - `needs-acceptance`  records are or may be lost; nothing was changed
-   * - `in-use`            brokers are running on this database; nothing was changed
+   * - `done`: the database now owns the bucket.
+   * - `already-owner`: it already did. Nothing was changed.
+   * - `needs-acceptance`: records are or may be lost. Nothing was changed.
+   * - `in-use`: brokers are running on this database. Nothing was changed.
    */
   readonly outcome: 'done' | 'already-owner' | 'needs-acceptance' | 'in-use';
   readonly databaseGeneration: number;
@@ -51,7 +51,7 @@ export interface TakeoverReport {
   readonly lost: readonly LostRange[];
   /** Hosts of the brokers that are running on this database. */
   readonly runningHosts: readonly string[];
-  /** Objects that only the old cluster knew. They are deleted after the grace period. */
+  /** Objects that only the old cluster referenced. They are deleted after the grace period. */
   readonly orphanedObjects: number;
 }
 

@@ -18,7 +18,7 @@ import { decryptionProblems, mapImage, openConfigCipher } from '../metadata/post
 import type { RecoveryContext } from './open-recovery.ts';
 
 const PAGE_ROWS = 1000;
-/** A row has up to 32 MB. */
+/** Kept low because a row can have 32 MB. */
 const CONCURRENT_READS = 4;
 /** One bad response does not make an object corrupt. */
 const READ_ATTEMPTS = 3;
@@ -26,10 +26,10 @@ const SCAN_LIMIT_MS = 600_000;
 const LOG_OBJECT = /^log\/([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})$/;
 
 /**
- * - `missing`     the object does not exist
- * - `truncated`   the object is shorter than the database says
- * - `corrupt`     the bytes fail their checksum, or are other batches
- * - `no-row`      the database has no row for these offsets
+ * - `missing`: the object does not exist.
+ * - `truncated`: the object is shorter than the database expects.
+ * - `corrupt`: the bytes fail their checksum or hold the wrong batches.
+ * - `no-row`: the database has no row for these offsets.
  */
 export type RangeProblem = 'missing' | 'truncated' | 'corrupt' | 'no-row';
 
@@ -39,7 +39,7 @@ export interface UnreadableRange {
   readonly firstOffset: number;
   readonly lastOffset: number;
   readonly problem: RangeProblem;
-  /** Keys of the affected objects. Empty if the bytes belong in PostgreSQL. */
+  /** Keys of the affected objects. Empty if the bytes are stored inline. */
   readonly objects: readonly string[];
 }
 
@@ -50,7 +50,7 @@ export interface VerifyReport {
   /** Objects in the bucket that the database does not reference. Most are within their grace period. */
   readonly unreferencedObjects: number;
   readonly unreferencedBytes: number;
-  /** By topic, partition and offset. Empty if the cluster is intact. */
+  /** Sorted by topic, partition and offset. Empty if the cluster is intact. */
   readonly unreadable: readonly UnreadableRange[];
   /** Findings about the objects that hold no records: the cluster's marker and the config encryption key. */
   readonly problems: readonly string[];
@@ -92,7 +92,7 @@ const JOURNAL: Statement = {
     from journal`,
 };
 
-/** $1 and $2: the partition and base offset of the last row of the page before. */
+/** $1 and $2: the log ID and base offset of the previous page's last row. */
 const ROWS: Statement = {
   name: 'verify_rows',
   text: `
@@ -134,7 +134,10 @@ const GAPS: Statement = {
     ) neighbors where "baseOffset" < "nextOffset"`,
 };
 
-/** The record objects of the prefix, one page at a time. @throws ObjectStoreError */
+/**
+ * Lists the record objects of the prefix, one page at a time.
+ * @throws ObjectStoreError
+ */
 export async function* listLogObjects(
   objects: ObjectStore,
 ): AsyncGenerator<readonly { readonly id: string; readonly bytes: number }[]> {
@@ -203,7 +206,7 @@ async function checkMarkerAndKey(context: RecoveryContext): Promise<string[]> {
   return problems;
 }
 
-/** The journal comes first: commits only ever move from there into rows. */
+/** Reads the journal first, because commits only move from the journal into rows. */
 async function* references(database: Queries, { checksums }: VerifyOptions): AsyncGenerator<Reference[]> {
   type JournalRow = { objects: string; entries: Uint8Array; bytes: Uint8Array | null };
   for (const { objects, entries, bytes } of await database.query<JournalRow>(JOURNAL, [checksums])) {
@@ -296,7 +299,7 @@ interface PartitionRow {
   readonly startOffset: number;
 }
 
-/** Joins adjacent findings of the same kind, and leaves out offsets that were deleted. */
+/** Joins adjacent findings of the same kind and omits deleted offsets. */
 function toRanges(
   findings: readonly Finding[],
   partitions: readonly PartitionRow[],

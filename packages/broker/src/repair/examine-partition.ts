@@ -1,9 +1,11 @@
-// What is left of one partition, and what is lost: its segments, and what was kept beside them (log/local/partition/damage.ts), put in the order of their offsets.
+// Determines which offsets of a partition are intact and which are lost, from its segments and `.kept` files.
 //
-//     start                                                     end, as the checkpoint knows it
+//     start offset                                       end offset in the checkpoint
 //       [ 0.log ........ ] lost [ 0.log .. ][ 2000.log ][ 2500.kept ] lost
 //
-// Must stay true: nothing is written; a file that is whole is one part, so that it can stay as it is.
+// Invariants:
+// - Nothing is written.
+// - An intact file forms a single part, so that the repair can leave it untouched.
 import type { Disk } from '@moldau/runtime';
 import type { PartitionCheckpoint } from '../log/local/checkpoint-file.ts';
 import { LeaderEpochs } from '../log/leader-epochs.ts';
@@ -15,13 +17,13 @@ import {
 } from '../log/local/partition/partition-files.ts';
 import { wholeRuns, type Run } from './whole-runs.ts';
 
-/** Offsets from `from` to before `to`. */
+/** The offsets [from, to). */
 export interface Offsets {
   readonly from: number;
   readonly to: number;
 }
 
-/** Batches of a run that count. */
+/** The offsets of a run that belong in the repaired log. */
 export interface Part extends Offsets {
   readonly run: Run;
 }
@@ -31,12 +33,12 @@ export interface ExaminedPartition {
   readonly folder: string;
   readonly parts: readonly Part[];
   readonly lost: readonly Offsets[];
-  /** The same, and what is missing before the start in the segment that holds it. */
+  /** `lost`, plus missing offsets before the start offset in the first segment. */
   readonly holes: readonly Offsets[];
-  /** What is wrong with which file. */
+  /** Descriptions of the problems, with file names. */
   readonly problems: readonly string[];
   readonly epochs: LeaderEpochs;
-  /** Where the segment begins that holds the start. */
+  /** The base offset of the segment that contains the start offset. */
   readonly firstOffset: number;
   readonly endOffset: number;
 }
@@ -61,7 +63,7 @@ export async function examinePartition(
   const stored: Run[] = [];
   const bases = segmentBases(names, checkpoint);
   for (const base of bases) {
-    // Behind the end of a log in service lies what never counted.
+    // In an online log, bytes after the checkpointed size were never committed.
     const limit = damage === undefined && base === active?.baseOffset ? active.progress.size : Infinity;
     const file = { path: `${folder}/${offsetName(base)}.log`, baseOffset: base, limit };
     stored.push(...(await wholeRuns(disk, { ...file, mayHaveGaps: base < gapsBelow }, epochs, note)));
@@ -96,7 +98,10 @@ export async function examinePartition(
   };
 }
 
-/** Of the segments that count: neither those before the one that holds the start, nor what was never part of the log. */
+/**
+ * Returns the base offsets of the log's segments, without those before the start offset and without crash
+ * leftovers.
+ */
 function segmentBases(
   names: readonly string[],
   { startOffset, endOffset, damage }: PartitionCheckpoint,
@@ -115,7 +120,10 @@ function segmentBases(
   );
 }
 
-/** Puts the runs one behind the other; what was kept comes before what a segment says of the same offsets, since that may have been taken back. */
+/**
+ * Orders the runs by offset. A `.kept` file takes precedence over a segment, whose data at the same offsets
+ * may have been rolled back.
+ */
 function inOrder(
   stored: readonly Run[],
   kept: readonly Run[],

@@ -1,12 +1,14 @@
-// Makes a log of what is whole of a partition. In the place of lost offsets there are batches without records, which every consumer passes.
+// Rebuilds a partition's log from its intact data. Lost offsets are filled with empty batches, which
+// consumers skip.
 //
-//     whole files                stay as they are
-//     the rest                   written aside as <base>.log.cleaned, synced
-//     files that are replaced    get a second name in quarantine/
-//     <base>.log.cleaned         renamed to <base>.log
-//     what is not needed         removed: kept batches, files that hold nothing that counts, indexes, which are made again
+// 1. Intact files stay as they are. Everything else is written to `<base>.log.cleaned` files and synced.
+// 2. The files to be replaced are hard-linked into `quarantine/`.
+// 3. The `.cleaned` files are renamed to `.log`.
+// 4. Obsolete segments, `.kept` files and indexes are deleted. The broker rebuilds the indexes.
 //
-// Must stay true: whenever the process or the power goes, a second run finds all that the first one did, or its result; no damaged file is deleted.
+// Invariants:
+// - After a crash at any point, a second run finds either the same input or the result.
+// - A corrupt file is always kept in `quarantine/`.
 import type { Disk, DiskFile } from '@moldau/runtime';
 import { batchBaseOffset, batchNextOffset } from '@moldau/protocol/records/batch-header.ts';
 import { scanBatches } from '../log/batch-scan.ts';
@@ -23,7 +25,10 @@ import type { ExaminedPartition, Part } from './examine-partition.ts';
 
 const COPY_BYTES = 1024 * 1024;
 
-/** Returns what the checkpoint has to say of the partition now. @throws DiskError */
+/**
+ * Returns the partition's new checkpoint entry.
+ * @throws DiskError
+ */
 export async function mendPartition(
   disk: Disk,
   logs: string,
@@ -39,7 +44,7 @@ export async function mendPartition(
     const isWhole = run.isWholeFile && run.path.endsWith('.log') && part.to === run.endOffset;
     const newFile = run.path !== parts[i - 1]?.run.path;
     if (newFile) await writer.end();
-    // Other gaps are those that compaction left.
+    // Other gaps were left by compaction.
     if (holes.some((hole) => hole.from === at)) await writer.fill(at, part.from, newFile);
     if (isWhole && (i === 0 || part.from === run.baseOffset)) untouched.add(run.path);
     else await writer.copy(part);
@@ -76,7 +81,7 @@ class MendedSegments {
   async copy({ run, from, to }: Part): Promise<void> {
     const source = await this.#disk.open(run.path, { mode: 'read' });
     try {
-      // Some of its batches may be no part of the log: only those count that lie wholly within the part.
+      // Copy only the batches that are entirely within the part.
       let first = { offset: to, position: run.to };
       let end = { offset: from, position: run.from };
       if (from === run.baseOffset && to === run.endOffset) {
@@ -113,7 +118,7 @@ class MendedSegments {
     }
   }
 
-  /** Batches without records from offset `from` to before `to`; `alone`: in segments of their own. */
+  /** Writes empty batches for the offsets [from, to). If `ownSegment` is true, each gets its own segment. */
   async fill(from: number, to: number, alone: boolean): Promise<void> {
     for (const { bytes, baseOffset } of emptyBatches(from, to, this.#epoch)) {
       const file = this.#file ?? (await this.#begin(baseOffset));

@@ -1,10 +1,14 @@
-// `moldau cluster repair`: finds the offsets of a partition that cannot be read and, on request, replaces them
-// so that the partition can be opened and consumed again (salvage-row.ts).
+// `moldau cluster repair` finds the unreadable offsets of a partition. On request, it replaces them so that
+// the partition can be opened and consumed again.
 //
-// It works beside running brokers. A leader that could not open the partition succeeds at its next attempt.
+// It can run while brokers are running. A leader that could not open the partition succeeds at its next
+// attempt.
 //
-// Invariants: an outage is never taken for loss. Only a missing object, or bytes that fail verification
-// repeatedly, count as lost. A row is replaced only if it is unchanged. No object is written or deleted.
+// Invariants:
+// - An outage is never mistaken for data loss. Only a missing object, or bytes that repeatedly fail
+//   verification, are considered lost.
+// - A row is replaced only if it is unchanged.
+// - No object is written or deleted.
 import { ObjectStoreError, type Clock, type ObjectStore, type Random } from '@moldau/runtime';
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
 import type { Database, Queries, Statement } from '../database/database.ts';
@@ -27,7 +31,7 @@ const ROW_LIMITS = { maxRows: 1000, maxBytes: 8 * 1024 * 1024 };
 const REBUILT_ROW_BYTES = 256 * 1024;
 
 const statement = (text: string): Statement => ({ name: '', text });
-/** Excludes merges, compaction and retention. */
+/** Blocks merges, compaction and retention. */
 const LOCK = statement(
   'select start_offset as start from partitions where id = $1 and not deleted for update',
 );
@@ -47,7 +51,7 @@ export interface RepairOptions {
   readonly random: Random;
   readonly topic: string;
   readonly partition: number;
-  /** False: only report. */
+  /** If false, the lost offsets are only reported. */
   readonly acceptDataLoss: boolean;
 }
 
@@ -179,7 +183,7 @@ async function replaceRow(
       partition,
       batchBaseOffset(bytes, 0),
       batchLastOffset(group.at(-1)!, 0) + 1,
-      // A row without a timestamp would hold up retention.
+      // A row without a timestamp would block retention.
       newest >= 0 ? newest : row.maxTimestamp,
       bytes.length,
       bytes,

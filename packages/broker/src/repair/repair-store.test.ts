@@ -6,11 +6,11 @@ import { FOLDER, LogWorld, TEST_CONFIG, appendMany, range, readAll } from '../lo
 import type { PartitionLog } from '../log/partition-log.ts';
 import { repairLogs, type StoreReport } from './repair-store.ts';
 
-/** Five batches of one record fit into a segment. */
+/** Five single-record batches fit in a segment. */
 const CONFIG = { ...TEST_CONFIG, segmentBytes: 1000 };
 const segment = (base: number): string => `topic-0/${String(base).padStart(20, '0')}.log`;
 
-/** `topic-0` has the offsets 0 to 49, the last ten of them in the write-ahead log alone. */
+/** Writes offsets 0 to 49 to `topic-0` and kills the process. The last ten are only in the WAL. */
 async function killed(): Promise<LogWorld> {
   const world = await LogWorld.start();
   appendMany(await world.open(0, CONFIG), 40);
@@ -31,7 +31,7 @@ function repair({ disk, scheduler }: LogWorld, giveUp: boolean): Promise<StoreRe
   return scheduler.run(repairLogs({ disk, clock: scheduler.clock, logs: FOLDER, giveUp: () => giveUp }));
 }
 
-/** Reads every offset from the first to the last; returns those that have records. */
+/** Reads the whole log and returns the offsets that have records. */
 async function recordsOf(world: LogWorld, log: PartitionLog): Promise<number[]> {
   const found: number[] = [];
   const bases = await readAll(world, log);

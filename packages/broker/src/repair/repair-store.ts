@@ -1,8 +1,10 @@
-// `moldau doctor --data`: reads every batch of a stopped broker's data folder, says which offsets are lost, and makes a log of the rest where it is told to.
+// `moldau doctor --data` reads every batch in a stopped broker's data directory and reports the lost offsets.
+// On request, it rebuilds the affected logs without them.
 //
-//   hold the folder -> recover as a start does -> examine each partition -> mend those that are given up -> checkpoint
+// It locks the directory, runs startup recovery, examines each partition, rebuilds the selected ones and
+// writes a checkpoint.
 //
-// Must stay true: without `giveUp` nothing is changed but what any start changes.
+// Invariants: unless a partition is selected for repair, the only changes are those of a normal startup.
 import type { Clock, Disk } from '@moldau/runtime';
 import { DataFolderError, openDataFolder } from '../data-folder.ts';
 import { writeCheckpoint } from '../log/local/checkpoint-file.ts';
@@ -16,30 +18,32 @@ import { mendPartition } from './mend-partition.ts';
 export interface RepairOptions {
   readonly disk: Disk;
   readonly clock: Clock;
-  /** The data folder. */
+  /** The data directory. */
   readonly data: string;
-  /** Whether to give up what is lost of the partition `topic-0`. */
+  /**
+   * Returns true to repair a partition, such as `orders-0`, and accept the loss of its unreadable offsets.
+   */
   readonly giveUp: (partition: string) => boolean;
 }
 
 export interface DamagedPartition {
-  /** `topic-0` */
+  /** `topic-partition`. */
   readonly partition: string;
   readonly startOffset: number;
   readonly endOffset: number;
   readonly lost: readonly Offsets[];
   readonly problems: readonly string[];
-  /** It is in service again. */
+  /** True if the partition was repaired and is online again. */
   readonly givenUp: boolean;
 }
 
 export interface StoreReport {
-  /** Names of all partitions with data. */
+  /** The names of all partitions that have data. */
   readonly partitions: readonly string[];
   readonly damaged: readonly DamagedPartition[];
 }
 
-/** @throws DataFolderError, LogError CORRUPT (the write-ahead log, the checkpoint), DiskError */
+/** @throws DataFolderError, DiskError, or LogError `CORRUPT` if the WAL or the checkpoint is corrupt */
 export async function repairStore({ data, ...options }: RepairOptions): Promise<StoreReport> {
   if (!(await options.disk.exists(`${data}/moldau.json`)))
     throw new DataFolderError('FORMAT', `${data} is no data folder of Moldau.`);
@@ -51,7 +55,7 @@ export async function repairStore({ data, ...options }: RepairOptions): Promise<
   }
 }
 
-/** The same for `logs`, the folder of a log store that nobody else works on. */
+/** Like `repairStore`, for a log store directory that the caller has locked. */
 export async function repairLogs({
   disk,
   clock,

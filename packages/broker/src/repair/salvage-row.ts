@@ -1,10 +1,10 @@
-// Rebuilds the offsets of an unreadable cluster row from the batches that are still intact.
+// Rebuilds an unreadable cluster row from its intact batches.
 //
 //   stored    [ batch ][ corrupt ....... ][ batch ]
 //   rebuilt   [ batch ][empty][abort][empty][ batch ]
 //
-// Empty batches take the place of lost offsets, and every consumer skips them. Lost abort markers are
-// recreated, because a read_committed consumer discards a producer's records until it sees the marker.
+// Empty batches replace the lost offsets, and consumers skip them. Lost abort markers are recreated, because
+// a read_committed consumer discards a producer's records until it sees the marker.
 //
 // Invariants: the result covers every offset of the row exactly once. Only batches that pass their checksum
 // are kept.

@@ -1,7 +1,7 @@
-// What is whole in a file of batches: runs of batches that follow one another, and what lies between them.
+// Finds the runs of consecutive intact batches in a file.
 //
-//     [batch][batch] ...damage... [batch][batch]
-//      \____ run ___/              \____ run ___/
+//     [batch][batch] ...corrupt... [batch][batch]
+//      \____ run ___/               \____ run ___/
 import type { Disk } from '@moldau/runtime';
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
 import { failureText, scanBatches } from '../log/batch-scan.ts';
@@ -10,26 +10,30 @@ import type { LeaderEpochs } from '../log/leader-epochs.ts';
 
 export interface Run {
   readonly path: string;
-  /** Bytes of the file, from the first batch to behind the last. */
+  /** The run occupies the file positions [from, to). */
   readonly from: number;
   to: number;
   readonly baseOffset: number;
   endOffset: number;
-  /** It is all of its file. */
+  /** True if the run covers the entire file. */
   isWholeFile: boolean;
 }
 
 export interface FileToRead {
   readonly path: string;
-  /** By its name. */
+  /** From the file name. */
   readonly baseOffset: number;
-  /** Bytes of it that count. */
+  /** Bytes from this position on are ignored. */
   readonly limit: number;
-  /** Offsets may be missing between batches: compaction took them. */
+  /** True if the file is compacted and may have offset gaps. */
   readonly mayHaveGaps: boolean;
 }
 
-/** `epochs` is told of each batch. `problem` gets what is damaged, and the first offset that may be lost there. @throws DiskError */
+/**
+ * Adds each batch's epoch to `epochs`. Calls `onProblem` for each corrupt region, with the first offset that
+ * may be lost.
+ * @throws DiskError
+ */
 export async function wholeRuns(
   disk: Disk,
   { path, baseOffset: firstOffset, limit, mayHaveGaps }: FileToRead,
@@ -45,7 +49,7 @@ export async function wholeRuns(
     let next = firstOffset;
     const visit = (bytes: Uint8Array, at: number, position: number, length: number): void => {
       const baseOffset = batchBaseOffset(bytes, at);
-      // Batches that were taken back may lie behind the end: none of them goes back in offsets.
+      // Skip rolled-back batches after the log end, which repeat earlier offsets.
       if (baseOffset < next) return;
       next = batchLastOffset(bytes, at) + 1;
       epochs.assign(batchLeaderEpoch(bytes, at), baseOffset);

@@ -1,11 +1,13 @@
-// How many bytes the answer to a fetch may have: as many as its reader takes in a moment. What has been read for an answer lies in memory until it is
-// taken, so a slow reader gets its records in small answers, and one that never reads costs one of them.
+// Adapts the maximum size of a fetch response to the speed at which the client reads. A response stays in
+// memory until the client has read it, so slow clients get small responses, and a client that never reads
+// holds only one.
 //
-//   1 MB --taken at once--> 2 MB --> 4 MB ... --> the most        taken slowly: half of it, down to 1 MB
+// The window starts at 1 MB. It doubles after a fast read, up to the maximum, and halves after a slow read,
+// down to 1 MB.
 export const LEAST_WINDOW_BYTES = 1024 * 1024;
-/** Taken within this time, the next answer may be twice as large. */
+/** The window doubles if a response is read within this time. */
 export const QUICK_MS = 100;
-/** After more than this, it is half as large. */
+/** The window halves if reading a response takes longer than this. */
 export const SLOW_MS = 1000;
 
 export class AnswerWindow {
@@ -20,7 +22,7 @@ export class AnswerWindow {
     return this.#bytes;
   }
 
-  /** An answer has left, `ms` after it was given to the connection. Small ones tell nothing. */
+  /** Records that a response took `ms` to send. Small responses do not grow the window. */
   taken(bytes: number, ms: number): void {
     if (ms > SLOW_MS) this.#bytes = Math.max(LEAST_WINDOW_BYTES, this.#bytes / 2);
     else if (ms <= QUICK_MS && bytes >= this.#bytes / 2)

@@ -1,4 +1,4 @@
-// What one connection may make the broker hold, and that others are served meanwhile.
+// Tests the limits on memory held for one connection, and that other connections are served meanwhile.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
@@ -13,7 +13,7 @@ import { LONG_ELEMENTS } from './long-requests.ts';
 
 const MB = 1024 * 1024;
 
-/** Begins a frame of `size` bytes and sends the first of them. */
+/** Sends only the first `bytes` of a frame of `size` bytes. */
 function sendHalf(client: SimulatedClient, size: number, bytes: number): void {
   const begun = Buffer.alloc(4 + bytes);
   begun.writeInt32BE(size);
@@ -52,7 +52,7 @@ test('a request has to be whole after a time, however often a piece of it comes;
     assert.deepEqual([drips.over, quiet.over], [true, false]);
   }));
 
-/** A topic of 5 partitions with a batch of 900 KB each, and a fetch of them all. */
+/** Creates a topic with a 900 KB batch in each of 5 partitions. Returns a Fetch request for all of them. */
 async function withRecords(cluster: SimulatedCluster) {
   const producer = await cluster.connect();
   await createTopic(producer, 'topic', 5);
@@ -107,7 +107,7 @@ test('readers that never read are sent away when others need the memory; a slow 
     for (const client of deaf) client.disconnect();
   }));
 
-/** More elements than a request may have that need not wait for the longest. */
+/** A Fetch request with just enough elements to count as large. */
 const longFetch = (topic: string) =>
   newFetchRequest({
     minBytes: 1,

@@ -1,6 +1,9 @@
-// One connection of a client: its bytes become requests, its answers leave in their order, and it is read from only while there is room for more.
+// The broker's side of one client connection. Parses incoming bytes into requests, sends responses in request
+// order, and stops reading when a limit is reached.
 //
-// Must stay true: a connection that ends gives back all it held; no peer can make the broker hold more than the limits name.
+// Invariants:
+// - Closing a connection releases everything it held.
+// - No client can make the broker exceed its memory limits.
 import { ApiKey } from '@moldau/protocol';
 import type { Address, Connection, ConnectionHandler, Timer } from '@moldau/runtime';
 import type { ClientConnection } from '../handlers/services.ts';
@@ -15,26 +18,32 @@ import { RequestMemory } from './request-memory.ts';
 import { RequestPipeline, isProduce, type Answered, type Received } from './request-pipeline.ts';
 import { UnsentAnswers } from './unsent-answers.ts';
 
-/** Requests of one connection that may wait for those before them. */
+/** The maximum number of queued requests per connection. */
 export const MAX_WAITING_REQUESTS = 100;
-/** A request has to be whole after this time, and a second more for every 100 KB of it. */
+/** A partly received request must be complete within this time, plus one second per 100 KB. */
 export const HALF_REQUEST_MS = 60_000;
 const BYTES_OF_MS = 100;
-/** A connection has to have logged in by then. */
+/** A connection must authenticate within this time. */
 export const LOGIN_MS = 30_000;
-/** A peer whose connection is ended has so long to take its last answers. */
+/** How long a client has to read its remaining responses after the broker starts closing the connection. */
 const LINGER_MS = 10_000;
 
 const NO_BINDING = Buffer.alloc(0);
 
-/** OpenSSL's message is of its own sources, with the reason in the middle. */
+/** Prefers OpenSSL's `reason`, because its full message is cluttered with source locations. */
 const said = (error: Error & { readonly reason?: string }): string => error.reason ?? error.message;
 
-/** What a connection takes of those that there may be. */
+/** A connection's entry in the connection limits. */
 export interface Place {
-  /** It is known whose it is. Why he may have no more; undefined: he may. */
+  /**
+   * Counts the connection against its principal. Returns the limit that is exceeded, or undefined on success.
+   */
   enter(user: string): string | undefined;
-  /** It is over. @param user who has entered */
+  /**
+   * Called when the connection closes.
+   *
+   * @param user the principal that the connection was counted against, if any
+   */
   leave(user: string | undefined): void;
 }
 
@@ -45,29 +54,34 @@ export class ClientSession implements ConnectionHandler, Peer {
   readonly #pipeline: RequestPipeline;
   readonly #onClosed = new Set<() => void>();
   readonly #place: Place;
-  /** Whose it is, from his first request on. */
+  /** The principal that the connection is counted against. Set by the first authenticated request. */
   #user: string | undefined;
   readonly #requests: RequestMemory;
   readonly #answers: UnsentAnswers;
   #receivedBytes = 0;
-  /** Since when it is not read from. */
+  /** When reading was paused. Undefined while reading. */
   #pausedMs: number | undefined;
-  /** Since when a request comes that is not whole, without the time in which it was not read. */
+  /** When the current partial request began, adjusted to exclude time during which reading was paused. */
   #halfSinceMs: number | undefined;
-  /** Runs while nothing is taken from the peer, as its quota was exceeded. */
+  /** Set while the connection is muted for exceeding a quota. */
   #muted: Timer | undefined;
   #mutedUntilMs = 0;
-  /** It has sent produce requests: while the log cannot keep up, nothing more is read from it. */
+  /**
+   * True once the client has sent a Produce request. Storage backpressure applies only to such connections.
+   */
   #produces = false;
   #closed = false;
   lastActiveMs: number;
   readonly clientHost: string;
   readonly connection: ClientConnection;
-  /** Another broker of this process has opened it. */
+  /** Whether another broker in this process opened the connection. */
   #isOwn: boolean | undefined;
-  /** When it was opened, or has last sent a request as somebody who is logged in: the one that begins a new log-in, too. */
+  /**
+   * When the connection was opened, or when it last sent a request while authenticated (including the request
+   * that starts reauthentication).
+   */
   #admittedMs: number;
-  /** Of its answers, at the last look whether it is idle. */
+  /** Response bytes sent as of the last idle check. */
   #takenBytes = 0;
   #linger: Timer | undefined;
   readonly #door: Door;
@@ -100,7 +114,7 @@ export class ClientSession implements ConnectionHandler, Peer {
       start: (received, answer) => {
         const fail = (error: Error): void => {
           this.#fail(error);
-          // Nothing is sent any more, but what the request held is given back.
+          // Nothing is sent, but this releases the request's memory.
           answer(undefined);
         };
         if (login.done) this.#admittedMs = this.lastActiveMs;
@@ -120,7 +134,10 @@ export class ClientSession implements ConnectionHandler, Peer {
     });
   }
 
-  /** Asked for with the first request: by then a broker that has connected to this one knows its own end. */
+  /**
+   * Evaluated lazily. By the first request, a broker in this process has registered its end of the
+   * connection.
+   */
   get principal(): string {
     this.#isOwn ??= this.#options.ownConnections.has(this.#connection);
     if (this.#isOwn) return BROKER_PRINCIPAL;
@@ -128,7 +145,7 @@ export class ClientSession implements ConnectionHandler, Peer {
     return user === ANONYMOUS ? this.#certified : user;
   }
 
-  /** Who it is by its certificate. */
+  /** The principal from the client certificate, or ANONYMOUS. */
   get #certified(): string {
     const certificate = this.#door.tls === undefined ? undefined : this.#connection.secured?.certificate;
     if (certificate === undefined) return ANONYMOUS;
@@ -146,7 +163,10 @@ export class ClientSession implements ConnectionHandler, Peer {
     return this.#connection.remote;
   }
 
-  /** Whether the peer has neither sent nor read since then, though it was its turn. To be asked from time to time. */
+  /**
+   * Returns true if the client has neither sent nor read since `oldestMs` and is not waiting for the broker.
+   * Must be called periodically.
+   */
   isIdleSince(oldestMs: number): boolean {
     const { taken, tooMany } = this.#answers;
     if (taken > this.#takenBytes && this.#connection.unsent > 0)
@@ -164,7 +184,7 @@ export class ClientSession implements ConnectionHandler, Peer {
     this.#mutedUntilMs = untilMs;
     this.#muted = clock.setTimer(ms, () => {
       this.#muted = undefined;
-      // The time that it was held back is not its own idleness.
+      // Time spent muted does not count as idle time.
       this.lastActiveMs = clock.monotonic();
       this.regulate();
     });
@@ -177,7 +197,8 @@ export class ClientSession implements ConnectionHandler, Peer {
 
   onClosed(callback: () => void): () => void {
     if (this.#closed) {
-      // Whoever asks has worked on while the connection ended. It hears of it once it has noted what there is to give back.
+      // The connection closed while the caller was working. Defer the callback so that the caller can finish
+      // recording what it must release.
       const timer = this.#options.clock.setTimer(0, callback);
       return () => timer.cancel();
     }
@@ -191,7 +212,10 @@ export class ClientSession implements ConnectionHandler, Peer {
     this.#connection.end();
   }
 
-  /** The broker stops: what was answered leaves still. Nothing else is begun or read on for the client, as the stop would wait for it. */
+  /**
+   * Called at shutdown. Completed responses are still sent. No further request or read is started, because
+   * shutdown would have to wait for it.
+   */
   stop(): void {
     this.end();
     this.#pipeline.close();
@@ -279,7 +303,7 @@ export class ClientSession implements ConnectionHandler, Peer {
     this.#pipeline.receive({ frame, memory });
   }
 
-  /** False: it has failed. */
+  /** Counts the connection against its principal. Calls `fail` and returns false if that fails. */
   #enter(fail: Fail): boolean {
     try {
       const user = this.principal;
@@ -293,7 +317,7 @@ export class ClientSession implements ConnectionHandler, Peer {
     }
   }
 
-  /** A request of somebody who has not logged in, or whose login is over. */
+  /** Handles a request from a client that has not authenticated, or whose session has expired. */
   #atTheDoor(received: Received, answer: (answered: Answered | undefined) => void, fail: Fail): void {
     const { login } = this.connection;
     const { dispatcher } = this.#options;
@@ -321,7 +345,7 @@ export class ClientSession implements ConnectionHandler, Peer {
     this.stop();
   }
 
-  /** Reads on, or not, by what is held now. */
+  /** Pauses or resumes reading according to the current limits. */
   regulate(): void {
     if (this.#closed) return;
     const deaf = this.#answers.tooMany;
@@ -346,20 +370,23 @@ export class ClientSession implements ConnectionHandler, Peer {
     this.#connection.resume();
   }
 
-  /** It should have logged in by now. */
+  /** Returns true if the client has missed the deadline for the TLS handshake and authentication. */
   late(nowMs: number): boolean {
     if (nowMs - this.#admittedMs <= LOGIN_MS) return false;
     if (this.#door.tls !== undefined && this.#connection.secured === undefined) return true;
     return !this.connection.login.done && this.principal !== BROKER_PRINCIPAL;
   }
 
-  /** Whether a request has begun so long ago that the rest of it will not come. */
+  /** Returns true if a partly received request has missed its deadline. */
   overdue(nowMs: number): boolean {
     if (this.#halfSinceMs === undefined || this.#pausedMs !== undefined) return false;
     return nowMs - this.#halfSinceMs > HALF_REQUEST_MS + this.#frames.begun / BYTES_OF_MS;
   }
 
-  /** What the peer has done. Undefined: its requests wait for the broker: to be written to the log, or to be read on. */
+  /**
+   * Returns the total bytes that the client has sent and read. Returns undefined while it is waiting for the
+   * broker, either to write its records or to resume reading.
+   */
   #moved(): number | undefined {
     const { depth, produces } = this.#pipeline;
     if (

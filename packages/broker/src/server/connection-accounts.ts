@@ -1,8 +1,9 @@
-// What all connections of the process together may make it keep: requests, by their size, and answers that nobody has taken yet.
+// The memory pools that all connections of the process share.
 //
-//   requests   up to 64 KB | up to 2 MB | larger, one at least        a third of the part each: who sends large ones never holds up small ones
-//   long       requests as objects: few at a time
-//   answers    read for a fetch, or given to the connection and not taken by its peer
+// - Requests: three equal pools (up to 64 KB, up to 2 MB, and larger), so large requests never block small
+//   ones.
+// - Decoded large requests: a few at a time.
+// - Responses: records read for a fetch, and responses that the client has not read yet.
 import type { Clock } from '@moldau/runtime';
 import { MemoryAccount } from '../fairness/memory-account.ts';
 import type { MemoryPlan } from '../fairness/memory-plan.ts';
@@ -26,14 +27,14 @@ export class ConnectionAccounts {
     ) as [MemoryAccount, MemoryAccount, MemoryAccount];
   }
 
-  /** Where a request of this size counts. */
+  /** Returns the pool for requests of this size. */
   requests(size: number): MemoryAccount {
     if (size <= SMALL_REQUEST) return this.#small;
     return size <= LARGE_REQUEST ? this.#middle : this.#large;
   }
 }
 
-/** Of an account, what one connection may hold before nothing more is read from it, or for it. */
+/** Returns how much of a pool one connection may hold before backpressure is applied to it. */
 export function shareOfOne(account: MemoryAccount): number {
   return account.maxBytes / 8;
 }

@@ -15,7 +15,7 @@ function limitsOf(...sets: string[]): ConnectionLimits {
   return new ConnectionLimits(() => settings, Infinity);
 }
 
-/** What is said to connections that come one after the other and stay. */
+/** Opens the connections in order and returns the limit that each one exceeded, if any. */
 const refusals = (limits: ConnectionLimits, arrivals: readonly (readonly [string, string])[]) =>
   arrivals.map(([address, listener]) => {
     const refusal = limits.refusal({ address, listener });

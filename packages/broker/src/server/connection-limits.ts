@@ -1,22 +1,28 @@
-// How many connections there may be: in all (`max.connections`, and what the system's limit on open files leaves for them), to one listener
-// (`listener.name.NAME.max.connections`), from one address (`max.connections.per.ip`, and its overrides) and of one user
-// (`moldau.max.connections.per.user`); and how many of them a second (`max.connection.creation.rate`, also of one listener): more have to wait.
+// Enforces connection limits:
 //
-// Where there are several listeners, that of the brokers is not held to what is for all, as in Kafka: a crowd of clients must not keep brokers apart.
+// - per broker: `max.connections`, and the limit on open files
+// - per listener: `listener.name.NAME.max.connections`
+// - per address: `max.connections.per.ip` and its overrides
+// - per principal: `moldau.max.connections.per.user`
+// - per second: `max.connection.creation.rate`, per broker or listener. Connections above the rate are
+//   delayed.
+//
+// As in Kafka, the inter-broker listener is exempt from the broker-wide limits if there are several
+// listeners. A flood of clients must not prevent brokers from connecting to each other.
 import { BROKER_PRINCIPAL } from '../security/acls/access.ts';
 import { TokenBucket } from '../security/quotas/token-bucket.ts';
 import { ANONYMOUS } from '../security/sasl/login.ts';
 import type { BrokerSettings } from '../settings/broker-settings.ts';
 
-/** From where a connection came, and to which listener. */
+/** A connection's remote address and the listener that accepted it. */
 export interface Arrival {
   readonly address: string;
   readonly listener: string;
 }
 
-/** Kafka's default: as many as there are. */
+/** Kafka's default, meaning unlimited. */
 const NO_RATE = 2_147_483_647;
-/** A rate of 0 would never end. */
+/** A rate of 0 would cause an infinite delay. */
 const LEAST_RATE = 0.1;
 
 export class ConnectionLimits {
@@ -26,24 +32,24 @@ export class ConnectionLimits {
   readonly #byListener = new Map<string, number>();
   readonly #byUser = new Map<string, number>();
   #total = 0;
-  /** By the listener; '' is for all together. */
+  /** Keyed by listener name. The empty key is the broker-wide bucket. */
   readonly #permits = new Map<string, TokenBucket>();
 
   /**
-   * @param settings those of now
-   * @param files connections that the limit on open files allows
+   * @param config returns the current broker config
+   * @param maxSockets the number of connections that the limit on open files allows
    */
   constructor(settings: () => BrokerSettings, files: number) {
     this.#settings = settings;
     this.#files = files;
   }
 
-  /** There are more than there may be, as brokers were let in beyond. */
+  /** True if inter-broker connections have pushed the total above `max.connections`. */
   get exceeded(): boolean {
     return this.#total > this.#settings().maxConnections;
   }
 
-  /** The setting that forbids one more connection; undefined when none does. */
+  /** Returns the limit that one more connection would exceed, or undefined if there is none. */
   refusal({ address, listener }: Arrival): string | undefined {
     const { maxConnections, maxConnectionsPerIp, maxConnectionsPerIpOverrides } = this.#settings();
     if (this.#total >= maxConnections && !this.#isOfBrokers(listener))
@@ -61,7 +67,7 @@ export class ConnectionLimits {
     return undefined;
   }
 
-  /** How long a connection that has just come is to wait before it is served, in ms. */
+  /** Returns how long a new connection must wait before it is served. */
   delayMs(listener: string, nowMs: number): number {
     const ofAll = this.#isOfBrokers(listener) ? NO_RATE : this.#settings().maxConnectionCreationRate;
     const ofListener = this.#limitsOf(listener)?.connectionCreationRate ?? NO_RATE;
@@ -80,7 +86,7 @@ export class ConnectionLimits {
     count(this.#byListener, listener, -1);
   }
 
-  /** It is known whose connection one is. The setting that forbids it; undefined: it counts for him from now on. */
+  /** Counts a connection against its principal. If that would exceed the limit, returns the limit instead. */
   entered(user: string): string | undefined {
     const { maxConnectionsPerUser } = this.#settings();
     const isSomebody = user !== ANONYMOUS && user !== BROKER_PRINCIPAL;

@@ -1,4 +1,4 @@
-// The server as its peers see it: what it takes, what it refuses, and that one peer's trouble is not another's.
+// Tests what the server accepts and rejects, and that a misbehaving client does not affect others.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ApiKey, ErrorCode, Reader } from '@moldau/protocol';
@@ -17,7 +17,7 @@ const versions = (client: SimulatedClient) =>
     clientSoftwareVersion: '1',
   });
 
-/** Offered while there are subscriptions: see handlers/client-telemetry.test.ts. */
+/** Advertised only while a subscription exists. See handlers/client-telemetry.test.ts. */
 const TELEMETRY: readonly number[] = [ApiKey.GetTelemetrySubscriptions, ApiKey.PushTelemetry];
 
 test('ApiVersions advertises exactly what is served', () =>

@@ -1,12 +1,18 @@
-// The listeners of a broker and their connections: takes bytes in, runs each connection's requests through its pipeline, sends answers, and keeps the limits.
+// Accepts connections on a broker's listeners and enforces connection limits and timeouts.
 //
 //   bytes -> FrameReader -> RequestPipeline -> Dispatcher -> handler
-//   answer <- in order    <------------------------------------+
+//   response <- in order  <------------------------------------+
 //
-// Back-pressure: reading stops while the peer does not take its answers, while too many of its requests wait, while requests of
-// all connections hold too many bytes, while the log cannot keep up, and while a quota says so (muted: answers leave, nothing is read or started).
+// Backpressure: the broker stops reading from a connection while any of these is true:
+// - The client is not reading its responses.
+// - The connection has too many queued requests.
+// - The request memory pool is full.
+// - Storage cannot keep up (producers only).
+// - The connection is muted by a quota. Responses are still sent, but no request is read or started.
 //
-// Must stay true: a connection that ends gives back all it held; no peer can make the broker hold more than the limits name.
+// Invariants:
+// - Closing a connection releases everything it held.
+// - No client can make the broker exceed its memory limits.
 import type {
   Address,
   Clock,
@@ -31,25 +37,24 @@ import type { Door } from './door.ts';
 import type { ReusedMemory } from '../log/reused-memory.ts';
 import { ThrottledConnection } from './throttled-connection.ts';
 
-/** How often idle connections are looked for, in ms. */
 const IDLE_CHECK_MS = 10_000;
 
 export interface ConnectionServerOptions {
   readonly network: Network;
-  /** Connections that come from brokers of this process. */
+  /** Connections opened by brokers in this process. */
   readonly ownConnections: OwnConnections;
   readonly clock: Clock;
-  /** Of connections that send many requests at once. */
+  /** Time-slices connections that send many requests in a burst. */
   readonly turns: Turns;
-  /** As they are now. */
+  /** Returns the current broker config. */
   readonly settings: () => BrokerSettings;
   readonly dispatcher: Dispatcher;
   readonly quotas: ClientQuotas;
   readonly accounts: ConnectionAccounts;
   readonly memory: ReusedMemory;
-  /** Connections that the process can have open for this broker. */
+  /** The number of sockets that this broker may use. */
   readonly maxSockets: number;
-  /** Whose pressure holds producers back. */
+  /** The source of storage backpressure for producers. */
   readonly logs: Pick<LogStore, 'pressure' | 'onPressure'>;
   readonly logger: Logger;
   readonly audit: Audit;
@@ -74,7 +79,7 @@ export class ConnectionServer {
     return this.#sessions.size;
   }
 
-  /** @param places where each of the doors is. Resolves to their addresses, with their real ports */
+  /** Binds the listeners. Resolves to their addresses, with the ports that were actually bound. */
   async listen(places: readonly { readonly door: Door; readonly address: Address }[]): Promise<Address[]> {
     for (const { door, address } of places) {
       const accept = (connection: Connection) => this.#accept(connection, door);
@@ -87,12 +92,18 @@ export class ConnectionServer {
     return this.#listeners.map(({ address }) => address);
   }
 
-  /** From now on connections are served; before, they are refused: a port that is bound does not mean that the broker has recovered. */
+  /**
+   * Starts serving connections. Until then they are rejected, because ports are bound before recovery
+   * completes.
+   */
   open(): void {
     this.#open = true;
   }
 
-  /** Ends every connection at once and refuses new ones, until `open`: clients look for another broker. */
+  /**
+   * Closes all connections and rejects new ones until `open` is called, so that clients move to another
+   * broker.
+   */
   suspend(): void {
     this.#open = false;
     for (const session of this.#sessions) session.end();
@@ -103,12 +114,12 @@ export class ConnectionServer {
     for (const session of this.#sessions) session.checkCredential();
   }
 
-  /** Stops accepting; connections go on. */
+  /** Stops accepting connections. Existing connections stay open. */
   async stopListening(): Promise<void> {
     await Promise.all(this.#listeners.splice(0).map((listener) => listener.close()));
   }
 
-  /** Ends every connection, after what is answered has been sent. */
+  /** Closes all connections after their completed responses have been sent. */
   close(): void {
     this.#idleTimer?.cancel();
     this.#forgetPressure();
@@ -147,7 +158,10 @@ export class ConnectionServer {
     return session;
   }
 
-  /** A broker was let in beyond the limit: in its stead goes whoever has been silent longest at another listener. */
+  /**
+   * Closes the least recently active connection on another listener. Called when an inter-broker connection
+   * exceeds `max.connections`.
+   */
   #makeRoom(door: Door): void {
     let oldest: ClientSession | undefined;
     for (const session of this.#sessions) {

@@ -14,7 +14,7 @@ import { BadRequest, Dispatcher } from './dispatch.ts';
 
 const services = { settings: { maxArrayLength: 1000 }, quotas: { active: false } } as unknown as Services;
 
-/** What became of a frame: the request that the handler saw, the bytes of the answer, or why the connection has to end. */
+/** Dispatches a frame. Returns the request that the handler saw, the response bytes, or the failure. */
 function dispatched(frame: Buffer): { asked?: MetadataRequest; answer?: Buffer; failure?: Error } {
   const outcome: ReturnType<typeof dispatched> = {};
   const api = defineApi<MetadataRequest, MetadataResponse>({
@@ -46,7 +46,7 @@ function dispatched(frame: Buffer): { asked?: MetadataRequest; answer?: Buffer; 
   return outcome;
 }
 
-/** Metadata version 13, correlation id 7, client id `c`, then `body`. */
+/** A Metadata v13 request with correlation ID 7, client ID `c` and the given body. */
 function metadataFrame(...body: number[]): Buffer {
   return Buffer.from([0, 3, 0, 13, 0, 0, 0, 7, 0, 1, 'c'.charCodeAt(0), 0, ...body]);
 }

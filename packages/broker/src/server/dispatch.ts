@@ -1,15 +1,19 @@
-// From the bytes of one request to the bytes of its answer: read the header, find the API, decode, handle, encode.
+// Turns a request frame into a response frame: reads the header, looks up the API, then decodes, handles and
+// encodes.
 //
-//   frame: [api key][version][correlation id][client id][tags] [body]
-//   answer: [length][correlation id][tags] [body]
+//   request:  [api key][version][correlation id][client id][tags] [body]
+//   response: [length][correlation id][tags] [body]
 //
-// What cannot be read ends the connection, as in Kafka: after a malformed request nothing that follows can be trusted. The one
-// exception is ApiVersions in a version that is not known (KIP-511): answered in version 0 with UNSUPPORTED_VERSION and what there is.
-// Bytes left over after a message are not looked at, as Kafka does not: librdkafka asks for all topics with three bytes too many
-// (Metadata 9 and later: the length of its null array keeps room for four bytes where one is meant), and the frame says where the next
-// request begins anyway.
+// A malformed request closes the connection, as in Kafka, because nothing after it can be trusted. The
+// exception is ApiVersions with an unknown version (KIP-511), which gets a v0 response with
+// UNSUPPORTED_VERSION and the supported versions.
 //
-// Must stay true: every request is answered exactly once; a defect in a handler ends one connection, not the broker.
+// Trailing bytes after a request are ignored, as in Kafka. librdkafka sends three extra bytes when it
+// requests all topics with Metadata v9+, because it reserves four bytes for a one-byte null array length.
+//
+// Invariants:
+// - Every request completes exactly once.
+// - A bug in a handler closes one connection and does not crash the broker.
 import {
   ApiKey,
   DecodeError,
@@ -33,23 +37,23 @@ import { LongRequests } from './long-requests.ts';
 import { RunningRequest } from './running-request.ts';
 
 const LENGTH_SIZE = 4;
-/** Up to the correlation id, the header is the same in all versions. */
+/** The API key, version and correlation ID, which are the same in all header versions. */
 const FIXED_HEADER_SIZE = 8;
 
-/** The peer sent what cannot be answered: the connection has to end. */
+/** The client sent an invalid request. The connection must be closed. */
 export class BadRequest extends Error {
   override readonly name = 'BadRequest';
 }
 
-/** What a connection tells about itself. */
+/** The connection that a request arrived on, as the dispatcher sees it. */
 export interface Peer {
   readonly clientHost: string;
   readonly connection: ClientConnection;
-  /** The name of the user; `ANONYMOUS` when nobody has authenticated. */
+  /** The user name, or `ANONYMOUS` if the client has not authenticated. */
   readonly principal: string;
-  /** Takes no request from it for so many ms from now; answers still leave. */
+  /** Stops reading and starting requests for `ms`. Responses are still sent. */
   mute(ms: number): void;
-  /** See RequestContext. With `atOnce` there is always some. */
+  /** See RequestContext. With `force`, it never waits and may exceed the pool's limit. */
   answerRoom(wanted: number, atOnce: boolean): number | Promise<number>;
   onClosed(callback: () => void): () => void;
 }
@@ -63,7 +67,7 @@ export class Dispatcher {
   readonly #long: LongRequests;
   readonly #interceptor: RequestInterceptor | undefined;
 
-  /** @param long shared by all brokers of the process */
+  /** @param largeRequests shared by all brokers of the process */
   constructor(
     services: Services,
     apis: ReadonlyMap<number, AnyApi>,
@@ -76,10 +80,15 @@ export class Dispatcher {
     this.#interceptor = interceptor;
   }
 
-  /** Connections of which a long request is being read: those behind it wait, as requests begin in their order. */
+  /**
+   * Connections that are decoding a large request. Later requests wait, because requests must start in order.
+   */
   readonly #reading = new WeakMap<ClientConnection, Promise<void>>();
 
-  /** Handles the request. Calls `answer` (undefined: none is expected) or `fail` (end the connection), exactly one of them, once. */
+  /**
+   * Handles a request. Calls exactly one of `respond` (with undefined if no response is expected) and `fail`
+   * (which closes the connection), exactly once.
+   */
   dispatch(received: Received, peer: Peer, answer: Answer, fail: Fail): void {
     const { connection } = peer;
     const before = this.#reading.get(connection);
@@ -109,10 +118,10 @@ export class Dispatcher {
     const muteThrottled = (): void => {
       if (running !== undefined && running.throttleMs > 0) peer.mute(running.throttleMs);
     };
-    // What is known already holds back the requests that wait behind this one.
+    // If the request is already throttled, mute now so that the requests queued after it do not start.
     muteThrottled();
     const leave = (answered: Answered | undefined): void => {
-      // The answer leaves at once; what is held back is the client's next request (KIP-219).
+      // The response is sent immediately. Throttling delays the client's next request (KIP-219).
       muteThrottled();
       running?.leavePlace();
       answer(answered);
@@ -154,7 +163,7 @@ export class Dispatcher {
       );
     }
     const { quotas, clock } = this.#services;
-    // Brokers are not held back by quotas that are meant for clients.
+    // Client quotas do not apply to brokers.
     const startedMs = quotas.active && peer.principal !== BROKER_PRINCIPAL ? clock.monotonic() : undefined;
     const { maxArrayLength } = this.#services.settings;
     const reader = new Reader(frame, 0, frame.length, Math.min(maxArrayLength, AT_ONCE_ELEMENTS));
@@ -183,7 +192,8 @@ export class Dispatcher {
       return { clientId, ...message };
     };
     try {
-      // What brokers ask of each other belongs to a client's request that has its place already, and would wait for itself.
+      // An inter-broker request is made on behalf of a client request that already holds a permit. Waiting
+      // for another could deadlock.
       const long =
         peer.principal === BROKER_PRINCIPAL
           ? { read: await read(maxArrayLength), leave: undefined }
@@ -241,13 +251,13 @@ export class Dispatcher {
   }
 }
 
-/** A request that can be read. */
+/** The header of a request whose API and version are supported. */
 interface Begun {
   readonly api: AnyApi;
   readonly version: number;
   readonly correlationId: number;
   readonly clientId: string | null;
-  /** Since when it is worked on, if that is measured. */
+  /** When processing began. Undefined if request time is not measured. */
   readonly startedMs: number | undefined;
 }
 
@@ -255,7 +265,7 @@ interface Handled {
   readonly api: AnyApi;
   readonly version: number;
   readonly correlationId: number;
-  /** Undefined for a request that could not be read. */
+  /** Undefined if the request could not be decoded. */
   readonly running: RunningRequest | undefined;
   readonly result: unknown;
 }
@@ -276,7 +286,7 @@ function answerTo({ api, version, correlationId, running }: Handled, response: u
   return finished(writer, running);
 }
 
-/** An answer that is too long to be written at once. */
+/** Encodes a large response incrementally. */
 async function longAnswerTo(
   { api, version, correlationId, running }: Handled,
   response: unknown,
@@ -289,7 +299,7 @@ async function longAnswerTo(
   return finished(writer, running);
 }
 
-/** With all that stands in front of the message. */
+/** Creates a writer that already contains the length placeholder and the response header. */
 function answerWriter(api: AnyApi, version: number, correlationId: number, maxElements: number): Writer {
   const writer = new Writer(undefined, maxElements);
   writer.int32(0, 'length');

@@ -1,6 +1,6 @@
-// A listener as its connections know it, and what of them is let through before they have logged in.
+// Per-listener security state, and the restrictions on connections that have not authenticated.
 //
-// Must stay true: of somebody who has not logged in, no request is decoded but those by which he does.
+// Invariants: before a client has authenticated, only the requests needed for authentication are decoded.
 import { ApiKey } from '@moldau/protocol';
 import type { ListenerTls } from '@moldau/runtime';
 import type { Login, LoginRules } from '../security/sasl/login.ts';
@@ -8,26 +8,33 @@ import type { BrokerSettings } from '../settings/broker-settings.ts';
 import type { FrameLimits } from './frame-reader.ts';
 import type { Answered } from './request-pipeline.ts';
 
-/** Before it has logged in, a connection may send so many requests; no client needs more than five. */
+/** No known client needs more than five requests to authenticate. */
 export const MAX_REQUESTS_BEFORE_LOGIN = 20;
 const LENGTH_SIZE = 4;
 const API_KEY_SIZE = 2;
 
 export interface Door {
-  /** In capitals, as in `listeners`. */
+  /** Upper case, as in `listeners`. */
   readonly name: string;
   readonly login: LoginRules;
-  /** Undefined: without TLS. */
+  /** Undefined if the listener does not use TLS. */
   readonly tls: DoorTls | undefined;
 }
 
 export interface DoorTls {
   readonly listener: ListenerTls;
-  /** The user that a trusted certificate stands for. @throws when it stands for none */
+  /**
+   * Maps a trusted client certificate to a principal.
+   *
+   * @throws if no mapping rule matches
+   */
   userOf(certificate: Uint8Array): string;
 }
 
-/** Before a login, frames are short. */
+/**
+ * Returns frame limits that track the authentication state. Unauthenticated clients may only send small
+ * frames.
+ */
 export function frameLimits(
   login: Login,
   { socketRequestMaxBytes, saslServerMaxReceiveSize }: BrokerSettings,
@@ -49,7 +56,12 @@ export function frameLimits(
   };
 }
 
-/** Why the request is not taken: its connection ends. @param count of requests before a login, with this one */
+/**
+ * Returns the reason to close the connection instead of serving this request, or undefined if the request is
+ * allowed.
+ *
+ * @param count the number of requests sent without authentication, including this one
+ */
 export function refusalAtTheDoor(frame: Buffer, login: Login, count: number): string | undefined {
   if (count > MAX_REQUESTS_BEFORE_LOGIN)
     return `it has sent ${MAX_REQUESTS_BEFORE_LOGIN} requests and has not logged in`;
@@ -62,7 +74,7 @@ export function refusalAtTheDoor(frame: Buffer, login: Login, count: number): st
     : `the listener asks for a login, and ${name} came instead`;
 }
 
-/** The answer to a message without a header. */
+/** Frames a raw SASL token, which has no Kafka response header (SaslHandshake v0). */
 export function bareAnswer(message: Uint8Array): Answered {
   const length = Buffer.alloc(LENGTH_SIZE);
   length.writeInt32BE(message.length);

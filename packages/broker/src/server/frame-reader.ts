@@ -1,27 +1,36 @@
-// Cuts the byte stream of a connection into frames: a length (int32) and that many bytes.
+// Splits a connection's byte stream into frames. Each frame is an int32 length followed by that many bytes.
 //
 //   stream:  [len][ frame ..... ][len][ frame ][len][ fra     <- chunks end anywhere
 //
-// The chunks belong to the network layer and are reused, so a frame's bytes are copied once, into a buffer of the frame's own size; record
-// batches are then kept as views of it. Of a large frame only the beginning is copied: the network layer puts the rest into `room`. That buffer comes from memory that is used again (log/reused-memory.ts) for produce requests, and only for
-// them: their bytes have known holders. A large frame gets its memory when its first megabytes have arrived, not for the length that a peer
-// merely announces.
+// The network layer reuses its chunks, so each frame is copied once into its own buffer. Record batches are
+// later kept as views of that buffer. For a large frame only the start is copied, and the network layer reads
+// the rest directly into `receiveBuffer`.
 //
-// Must stay true: a frame is handed over whole, in order, in a buffer that nobody else uses.
+// Only Produce requests use pooled buffers (log/reused-memory.ts), because only their lifetime is tracked. A
+// large frame's full buffer is allocated after its first megabytes arrive, so a client cannot force an
+// allocation just by announcing a size.
+//
+// Invariants: frames are delivered complete and in order, each in a buffer that nothing else uses.
 import { ApiKey } from '@moldau/protocol';
 import type { ReusedMemory, MemoryPiece } from '../log/reused-memory.ts';
 
 const LENGTH_SIZE = 4;
 
-/** Of a frame of which so much is still to come, the network layer puts the rest where it belongs. Less is copied: it comes together with what follows. */
+/**
+ * The rest of a frame is read in place if at least this much remains. Smaller remainders are copied, so that
+ * one read can also include the following frames.
+ */
 const LEAST_ROOM = 32 * 1024;
 
-/** Frames up to this size get their buffer at once; larger ones when so much has really arrived. */
+/**
+ * Frames up to this size are allocated immediately. Larger frames are fully allocated once this much has
+ * arrived.
+ */
 const TRUSTED_SIZE = 2 * 1024 * 1024;
 
 export interface FrameLimits {
   readonly maxFrameBytes: number;
-  /** The setting that says so. */
+  /** The config that sets the limit, for error messages. */
   readonly setting?: string | undefined;
 }
 
@@ -49,7 +58,9 @@ export class FrameReader {
   #frameSize = 0;
   #filled = 0;
 
-  /** @param onFrame takes the frame, and the piece of memory it lies in, if that is to be let go of */
+  /**
+   * @param onFrame receives the frame and, if it is in a pooled buffer, that buffer, which it must release
+   */
   constructor(
     limits: FrameLimits,
     memory: ReusedMemory,
@@ -60,12 +71,15 @@ export class FrameReader {
     this.#onFrame = onFrame;
   }
 
-  /** The size of the frame that has begun and is not complete; 0 between frames. */
+  /** The size of the partly received frame, or 0 between frames. */
   get begun(): number {
     return this.#frame === undefined ? 0 : this.#frameSize;
   }
 
-  /** Where the next bytes may be put, to be pushed as a view of that: the rest of a large frame. */
+  /**
+   * The unfilled part of a large frame. The caller may read into it and then push() a view of the filled
+   * part.
+   */
   get room(): Uint8Array | undefined {
     const frame = this.#frame;
     if (frame === undefined || frame.length - this.#filled < LEAST_ROOM) return undefined;
@@ -73,8 +87,9 @@ export class FrameReader {
   }
 
   /**
-   * Takes the next bytes of the stream and hands over every frame they complete.
-   * @throws FrameTooLarge the connection cannot be used any further
+   * Consumes the next bytes of the stream and delivers every frame that they complete.
+   *
+   * @throws FrameTooLargeError after which the connection must be closed
    */
   push(chunk: Uint8Array): void {
     let at = 0;
@@ -107,14 +122,15 @@ export class FrameReader {
     const size = this.#length.readInt32BE(0);
     if (size < 0 || size > this.#limits.maxFrameBytes) throw new FrameTooLarge(size, this.#limits);
     this.#frameSize = size;
-    // The API key comes first; where it is not there yet, the frame is one like all others.
+    // The frame starts with the API key. If that has not arrived yet, use an ordinary buffer.
     const produces = at + 1 < chunk.length && chunk[at] === 0 && chunk[at + 1] === ApiKey.Produce;
     this.#piece = produces ? this.#memory.take(size) : undefined;
     if (this.#piece !== undefined) {
       this.#frame = this.#piece.bytes;
       return;
     }
-    // A small frame may share Node's pool; a large one has memory of its own, so that keeping a view of it keeps nothing else.
+    // A small frame may use Node's shared buffer pool. A large frame gets its own allocation, so that a view
+    // of it retains nothing else.
     const first = Math.min(size, TRUSTED_SIZE);
     this.#frame = first < 4096 ? Buffer.allocUnsafe(first) : Buffer.allocUnsafeSlow(first);
   }
@@ -123,14 +139,14 @@ export class FrameReader {
     let frame = this.#frame as Buffer;
     const take = Math.min(chunk.length - start, this.#frameSize - this.#filled);
     if (this.#filled + take > frame.length) {
-      // By now there is room for all of it (request-memory.ts), and the system gives each page when it is first written to. Growing in steps would copy
-      // it again and again: a hundred megabytes at once keep everybody waiting.
+      // The whole frame is already reserved (request-memory.ts), and the OS commits pages only on first
+      // write. Growing in steps would copy the data repeatedly, and a 100 MB copy blocks the event loop.
       const grown = Buffer.allocUnsafeSlow(this.#frameSize);
       frame.copy(grown, 0, 0, this.#filled);
       frame = grown;
       this.#frame = grown;
     }
-    // What was put into `room` is there already.
+    // Bytes that were read into `receiveBuffer` need no copy.
     if (chunk.buffer !== frame.buffer || frame.length < LEAST_ROOM)
       frame.set(
         start === 0 && take === chunk.length ? chunk : chunk.subarray(start, start + take),

@@ -1,4 +1,4 @@
-// Clients that log in to a broker, and those that do not.
+// SASL authentication against a simulated broker.
 import assert from 'node:assert/strict';
 import { pbkdf2Sync } from 'node:crypto';
 import test from 'node:test';
@@ -122,7 +122,7 @@ test('clients of before SaslAuthenticate send their messages bare', () =>
       newSaslHandshakeRequest({ mechanism: 'SCRAM-SHA-256' }),
       0,
     );
-    /** Where an answer to a request has its correlation id, this one has the first four letters of its text. */
+    /** A raw SASL response has no correlation ID, so the first four bytes of its text take that role. */
     const send = async (message: string, begins: string): Promise<string> =>
       begins +
       (await client.requestBytes(Buffer.from(message), Buffer.from(begins).readInt32BE())).toString();

@@ -1,4 +1,5 @@
-// Requests and answers of very many array elements: read and written in steps, between which others get in. Their codecs come when they are needed.
+// Incremental decoding and encoding of messages with very many array elements. The incremental codecs are
+// loaded on first use.
 import type { Codec, Reader, Writer } from '@moldau/protocol';
 import { APIS_IN_STEPS } from '@moldau/protocol/generated/apis-in-steps.ts';
 import { inMessage } from '@moldau/protocol/protocol-error.ts';
@@ -6,11 +7,15 @@ import type { Services } from '../handlers/services.ts';
 
 interface Done<Result> {
   readonly result: Result;
-  /** Without the time in which others had their turn. */
+  /** Excludes time spent yielding to other tasks. */
   readonly workedMs: number;
 }
 
-/** Reads the message at the reader's position. @throws DecodeError */
+/**
+ * Decodes the request at the reader's position.
+ *
+ * @throws DecodeError
+ */
 export async function readInSteps(
   codec: Codec<unknown>,
   reader: Reader,
@@ -19,7 +24,7 @@ export async function readInSteps(
   owner: object,
 ): Promise<Done<unknown>> {
   const inSteps = await APIS_IN_STEPS[codec.apiKey]?.();
-  // Without arrays, whatever there is too much of is refused by its codec.
+  // An API without arrays has no incremental codec. Its normal codec rejects the oversized input.
   if (inSteps?.readRequest === undefined) return { result: codec.decode(reader, version), workedMs: 0 };
   try {
     return await inTurns(inSteps.readRequest(reader, version), services, owner);
@@ -28,7 +33,11 @@ export async function readInSteps(
   }
 }
 
-/** Appends the message. @throws EncodeError */
+/**
+ * Appends the response to the writer and returns the processing time in ms.
+ *
+ * @throws EncodeError
+ */
 export async function writeInSteps(
   codec: Codec<unknown>,
   writer: Writer,

@@ -5,7 +5,10 @@ import { LONG_ELEMENTS, LongRequests } from './long-requests.ts';
 
 const settled = () => new Promise((resolve) => setImmediate(resolve));
 
-/** Requests of so many elements, each of its own connection: which of them have been read, and what lets them go. */
+/**
+ * Starts one request per element count, each on its own connection. Returns the decoded ones and their
+ * release functions.
+ */
 function reading(counts: readonly number[]) {
   const requests = new LongRequests();
   const read: number[] = [];
@@ -28,7 +31,7 @@ test('of the longest requests one at a time is in memory, of long ones three', a
   await settled();
   assert.ok(read.includes(1) && !read.includes(5));
   leave.get(2)?.();
-  // A place is left once, whatever ends the request.
+  // A second release has no effect.
   leave.get(2)?.();
   await settled();
   assert.ok(read.includes(5));

@@ -1,24 +1,29 @@
-// Which long requests are worked on at a time. As objects, elements take up to a kilobyte each: many times their bytes on the wire, which is what is counted
-// of all requests (request-memory.ts). A dozen connections with 100,000 elements each would take a heap of half a gigabyte.
+// Limits how many large requests are processed concurrently.
 //
-//   up to 5,000 elements    all of them       (AT_ONCE_ELEMENTS)
+// A decoded array element takes up to 1 KB, many times the wire size that request-memory.ts accounts for. A
+// dozen requests with 100,000 elements each would need 500 MB of heap.
+//
+//   up to 5,000 elements    unlimited (`AT_ONCE_ELEMENTS`)
 //   up to 20,000            three at a time
-//   more                    one
+//   more                    one at a time
 //
-// Who has to wait does so before anything is read; the owners (connections) take turns.
+// A request waits before it is decoded. Waiting requests are served round-robin by connection.
 //
-// Must stay true: a place is left once, when its request is answered or waits for records or for other clients. For the memory of its answer it does not
-// wait: it would either hold up the others, or lie in memory beside them.
+// Invariants:
+// - A permit is released exactly once, when its request completes or starts waiting for records or other
+//   clients.
+// - A request that holds a permit never waits for response memory. It would have to either block other
+//   requests or stay in memory without a permit.
 import { TooManyElements } from '@moldau/protocol';
 import { Places } from '../fairness/places.ts';
 
-/** Of a request that need not wait for the longest. */
+/** Requests with more elements than this are processed one at a time. */
 export const LONG_ELEMENTS = 20_000;
 const LONG_PLACES = 3;
 
 export interface LongRequest<Read> {
   readonly read: Read;
-  /** Lets the next one begin. Further calls do nothing. */
+  /** Releases the permit. Idempotent. */
   readonly leave: () => void;
 }
 
@@ -26,7 +31,7 @@ export class LongRequests {
   readonly #long = new Places(LONG_PLACES);
   readonly #longest = new Places(1);
 
-  /** @param read is called again where the request has more elements than it was to read */
+  /** @param decode is called again with a higher limit if the request exceeds the first one */
   async begin<Read>(
     owner: object,
     maxElements: number,

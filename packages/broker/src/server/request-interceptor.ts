@@ -1,25 +1,25 @@
-// A seam for tests: what may stand between the dispatcher and the handlers, so that a broker can be made to refuse, to be late, or to break off.
+// A test hook between the dispatcher and the handlers, used to inject errors, delays and disconnects.
 //
 //   dispatcher --message--> interceptor --handle()--> handler
 //
-// It may answer by itself (a response of the API in this version; undefined: none), answer later, or throw, which ends the connection.
-// A broker in service has none, and pays nothing for it.
+// An interceptor may return its own response (or undefined for no response), delay the response, or throw to
+// close the connection. Production brokers have no interceptor.
 
-/** A request that has been decoded and not been handled. */
+/** A decoded request that has not been handled yet. */
 export interface InterceptedRequest {
   /** The broker that received it. */
   readonly brokerId: number;
   readonly apiKey: number;
   readonly apiVersion: number;
   readonly clientId: string;
-  /** A broker of the same process asks. */
+  /** True if the request comes from a broker in the same process. */
   readonly fromBroker: boolean;
-  /** As the API's codec decoded it. */
+  /** The decoded request body. */
   readonly message: unknown;
 }
 
 /**
- * Gives the answer, or a promise of it. Requests of a connection must be handled in the order in which they come: `handle` is called before this
- * returns, or not at all.
+ * Returns the response or a promise of it. Must call `handle` synchronously or not at all, because a
+ * connection's requests must be handled in order.
  */
 export type RequestInterceptor = (request: InterceptedRequest, handle: () => unknown) => unknown;

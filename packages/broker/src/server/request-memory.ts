@@ -1,10 +1,12 @@
-// The requests of one connection that lie in memory, whole and half, in the accounts of all connections.
+// Accounts for one connection's complete and partial requests in the shared request memory pools.
 //
-//   a frame that comes in one piece     counts when it is there
-//   one that comes in several           its whole size is asked for when it begins; until there is room nothing more of it is read
-//   answered, or dropped                given back
+// - A frame that arrives in one chunk is counted on arrival.
+// - A frame that spans chunks reserves its full size when it begins. Reading pauses until the reservation is
+//   granted.
+// - The memory is released when the request completes or is dropped.
 //
-// Must stay true: each frame counts once, from when it has begun until it is finished, also where its connection ends before that.
+// Invariants: each frame is counted exactly once, from its first byte until it is finished, even if the
+// connection closes first.
 import type { Hold, Holder } from '../fairness/memory-account.ts';
 import { shareOfOne, type ConnectionAccounts } from './connection-accounts.ts';
 
@@ -12,17 +14,17 @@ export class RequestMemory {
   readonly #accounts: ConnectionAccounts;
   readonly #holder: Holder;
   readonly #resume: () => void;
-  /** By account. */
+  /** Keyed by pool. */
   readonly #holds = new Map<object, Hold>();
-  /** Where the last request counts: the next one will be of its kind. */
+  /** The reservation for the previous request. The next request is assumed to be of similar size. */
   #last: Hold;
-  /** The size of the frame that has begun and that there is room for. */
+  /** The bytes reserved for the partly received frame. */
   #half = 0;
-  /** Waits for room: for a frame that has begun, or for any. */
+  /** True while waiting for the pool, either for a partial frame or for any free capacity. */
   #asks = false;
   #closed = false;
 
-  /** @param resume called when there is room again */
+  /** @param resume called when a pending reservation is granted */
   constructor(accounts: ConnectionAccounts, holder: Holder, resume: () => void) {
     this.#accounts = accounts;
     this.#holder = holder;
@@ -30,7 +32,11 @@ export class RequestMemory {
     this.#last = this.#hold(0);
   }
 
-  /** To be asked after everything that was read or finished: whether nothing more is to be read now. `half`: the size of a frame that has begun, or 0. */
+  /**
+   * Returns true if reading must pause. Call it after every read and every finished request.
+   *
+   * @param partialSize the size of the partly received frame, or 0
+   */
   mustWait(half: number): boolean {
     if (this.#asks) return true;
     if (half > 0) return this.#half === 0 && !this.#ask(this.#hold(half), half);
@@ -39,7 +45,7 @@ export class RequestMemory {
     return account.full && !this.#ask(this.#last, 0);
   }
 
-  /** A frame is whole. */
+  /** Records a completely received frame. */
   received(bytes: number): void {
     this.#forget();
     this.#last = this.#hold(bytes);
@@ -51,7 +57,7 @@ export class RequestMemory {
     this.#hold(bytes).give(bytes);
   }
 
-  /** Nothing more comes. What was received is still to be finished. */
+  /** Releases the partial frame. Complete requests are still released through finished(). */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;

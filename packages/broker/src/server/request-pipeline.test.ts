@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RequestPipeline, type Answered } from './request-pipeline.ts';
 
-/** A pipeline whose effects are written down; requests are answered by hand. */
+/** Creates a pipeline that records its effects. The test completes requests manually. */
 function transcript(pause: () => Promise<void> | undefined = () => undefined) {
   const lines: string[] = [];
   const answers = new Map<string, (answered: Answered | undefined) => void>();

@@ -1,35 +1,38 @@
-// The order of one connection's requests and answers. Kafka promises a client that answers come in the order of its requests and
-// that a request sees the effects of those before it.
+// Orders one connection's requests and responses. Kafka guarantees that responses arrive in request order,
+// and that each request sees the effects of earlier ones.
 //
-//   waiting:  [ produce 4 ][ metadata 5 ]          a request starts when all before it are answered ...
-//   running:  [ produce 2 ][ produce 3 ]           ... but produce requests overlap: appended in order, committed together
-//   answers:  leave strictly from the front        those of one commit together: a write costs more than the rest of a small request
+//   queued:   [ produce 4 ][ metadata 5 ]   a request starts when all earlier ones have completed,
+//   running:  [ produce 2 ][ produce 3 ]    except that consecutive Produce requests overlap
 //
-// A client may send a thousand small requests at once. Produce requests apart, only the first of them starts at once; the others take turns with those of
-// other connections, so that nobody who asks one thing waits for them.
+// Overlapping Produce requests are appended in order and committed together. Their responses are sent in one
+// write, because a write costs more than the rest of a small request.
 //
-// Logic only: frames come in by `receive`, answers go out by `send`.
+// A client may send a thousand small requests in a burst. The first starts immediately. The others, except
+// Produce requests, are time-sliced so that they do not delay other connections.
 //
-// Must stay true: every frame is answered, or counted as unanswered (acks=0), exactly once; bytes are given back exactly once.
+// This module does no I/O. Frames enter through `receive`, and responses leave through `send`.
+//
+// Invariants:
+// - Every request completes exactly once, with a response or (for acks=0) without one.
+// - A request's memory is released exactly once.
 
 import { ApiKey } from '@moldau/protocol';
 import type { BatchMemory } from '../log/batch-memory.ts';
 
 const API_KEY_SIZE = 2;
 
-/** A request and the memory it lies in, which is let go of when the request is done with. */
+/** A request frame and its pooled buffer, if any. The buffer is released when the request finishes. */
 export interface Received {
   readonly frame: Buffer;
   readonly memory: BatchMemory | undefined;
 }
 
-/** What leaves: the bytes, and what to do when they have left. */
+/** An encoded response, with an optional callback to run once it has been sent. */
 export interface Answered {
   readonly chunks: readonly Uint8Array[];
   readonly sent: (() => void) | undefined;
 }
 
-/** One running request. */
 interface Slot {
   readonly received: Received;
   readonly produce: boolean;
@@ -38,14 +41,17 @@ interface Slot {
 }
 
 export interface PipelineEffects {
-  /** Undefined: the next request may start. Else when it resolves. */
+  /** Returns undefined if the next request may start now, else a promise that resolves when it may. */
   pause(): Promise<void> | undefined;
-  /** Starts the request; `answer` is to be called exactly once, with undefined when the client expects none. */
+  /**
+   * Starts a request. `respond` must be called exactly once, with undefined if the client expects no
+   * response.
+   */
   start(received: Received, answer: (answered: Answered | undefined) => void): void;
   send(answered: Answered): void;
-  /** Calls back after what is being done now, before any I/O. */
+  /** Runs the callback after the current task and before any I/O. */
   soon(callback: () => void): void;
-  /** A request has left: its frame's bytes are free again. */
+  /** Called when a request has finished and its frame's memory is free. */
   finished(frameBytes: number): void;
 }
 
@@ -54,7 +60,7 @@ export class RequestPipeline {
   readonly #waiting: Received[] = [];
   readonly #running: Slot[] = [];
   #held = false;
-  /** The next request need not wait for its turn. */
+  /** True if the next request may start without yielding. */
   #atOnce = true;
   #closed = false;
   #pumping = false;
@@ -64,35 +70,37 @@ export class RequestPipeline {
     this.#effects = effects;
   }
 
-  /** Requests received and not answered. */
+  /** The number of queued and running requests. */
   get depth(): number {
     return this.#waiting.length + this.#running.length;
   }
 
-  /** Produce requests are worked on: the broker is to finish them. */
+  /** True while Produce requests are running. */
   get produces(): boolean {
     return this.#running[0]?.produce === true;
   }
 
-  /** Bytes have come: whoever sends one request at a time never waits for a turn. */
+  /**
+   * Called when bytes arrive. Ensures that a client with one request in flight never waits for the scheduler.
+   */
   begin(): void {
     if (this.depth === 0) this.#atOnce = true;
   }
 
   receive(received: Received): void {
-    // It came in one piece with a request that has ended the connection.
+    // The frame arrived in the same chunk as a request that closed the connection.
     if (this.#closed) return this.#finish(received);
     this.#waiting.push(received);
     this.#pump();
   }
 
-  /** While held (the peer does not read its answers), nothing new starts. */
+  /** While paused, no new request starts. Used for backpressure and throttling. */
   hold(held: boolean): void {
     this.#held = held;
     if (!held) this.#pump();
   }
 
-  /** The connection is gone: waiting requests are dropped, answers of running ones too. */
+  /** Drops queued requests and the responses of running ones. */
   close(): void {
     this.#closed = true;
     for (const received of this.#waiting.splice(0)) this.#finish(received);
@@ -172,7 +180,6 @@ function joined(answers: readonly Answered[]): Answered {
   };
 }
 
-/** Whether the frame is a produce request. */
 export function isProduce(frame: Buffer): boolean {
   return frame.length >= API_KEY_SIZE && frame.readInt16BE(0) === ApiKey.Produce;
 }

@@ -6,7 +6,7 @@ import { ClientQuotas } from '../security/quotas/client-quotas.ts';
 import type { Peer } from './dispatch.ts';
 import { RunningRequest } from './running-request.ts';
 
-/** Requests of one client that may use one percent of the time: 100 ms in the first ten seconds. */
+/** A client with request_percentage=1, which allows 100 ms in the first ten seconds. */
 class World {
   nowMs = 0;
   readonly #clock = { monotonic: () => this.nowMs } as Clock;
@@ -32,7 +32,7 @@ class World {
     );
   }
 
-  /** One whole request; how long its client is held back. */
+  /** Runs one request and returns its throttle time. */
   run(handleMs: number, waitMs: number, encodeMs: number): number {
     const request = this.request();
     request.startWork();

@@ -1,9 +1,10 @@
-// One request while it is handled: what its handler is told about it, and what it has cost.
+// The RequestContext of a request in progress. Also measures its event loop time for the request_percentage
+// quota.
 //
-//   work:  [ header, body, handler up to its first wait ]   ...waits...   [ answer encoded ]
-//          from `startWork` to `pauseWork`, and to `finishWork`: the time that the event loop gave to this client
+//   [ decode, handler up to its first await ]   ...waiting...   [ encode response ]
+//   startWork                       pauseWork                   startWork  finishWork
 //
-// Nothing is measured while there are no quotas.
+// Nothing is measured while no quotas are defined.
 import type { Clock } from '@moldau/runtime';
 import type { ClientConnection, RequestContext } from '../handlers/services.ts';
 import type { BatchMemory } from '../log/batch-memory.ts';
@@ -16,22 +17,22 @@ export class RunningRequest implements RequestContext {
   readonly clientId: string;
   readonly memory: BatchMemory | undefined;
   readonly requestBytes: number;
-  /** To be called when the answer has left. */
+  /** Callbacks to run once the response has been sent. */
   readonly sent: (() => void)[] = [];
-  /** Lets another long request begin; undefined: this one has no place among them. */
+  /** Releases the large-request permit. Undefined if the request does not hold one. */
   place: (() => void) | undefined;
-  /** How long the connection is to be held back, in ms. */
+  /** How long to mute the connection. */
   throttleMs = 0;
   readonly #peer: Peer;
   readonly #clock: Clock;
-  /** Undefined: there are none. */
+  /** Undefined if no quotas apply. */
   readonly #quotas: ClientQuotas | undefined;
-  /** Since when it is worked on, and not counted yet; undefined while it waits. */
+  /** The start of the current unrecorded work interval. Undefined while the request waits. */
   #workingSinceMs: number | undefined;
   #uncountedMs = 0;
   #judged = false;
 
-  /** @param quotas undefined when there are none */
+  /** @param quotas undefined if no quotas apply */
   constructor(
     { frame, memory }: Received,
     peer: Peer,
@@ -91,18 +92,21 @@ export class RunningRequest implements RequestContext {
     return ms;
   }
 
-  /** @param sinceMs the work began then; default: now */
+  /** @param sinceMs when the work began (default: now) */
   startWork(sinceMs?: number): void {
     if (this.#quotas !== undefined) this.#workingSinceMs = sinceMs ?? this.#clock.monotonic();
   }
 
-  /** The handler has answered, or waits. */
+  /** Called when the handler returns or starts waiting. */
   pauseWork(): void {
     this.#count();
     this.#workingSinceMs = undefined;
   }
 
-  /** The answer is encoded: what that took counts for the client's next request. One that expects no answer is exempt, as in Kafka. */
+  /**
+   * Called after encoding. The encoding time counts towards the client's next request. Requests without a
+   * response are exempt, as in Kafka.
+   */
   finishWork(): void {
     if (this.#quotas === undefined || !this.#judged) return;
     this.pauseWork();

@@ -1,5 +1,6 @@
-// A connection that came too soon after others from its address (KIP-612). It is not served; it is kept for a moment before it is closed, as
-// a client that is refused at once comes back at once.
+// A connection that exceeded its address's connection creation rate (KIP-612). It is never served. It stays
+// open for the throttle time before it is closed, because a client that is rejected immediately reconnects
+// immediately.
 import type { Clock, Connection, ConnectionHandler, Timer } from '@moldau/runtime';
 
 export class ThrottledConnection implements ConnectionHandler {
@@ -8,7 +9,7 @@ export class ThrottledConnection implements ConnectionHandler {
   readonly #timer: Timer;
   #over = false;
 
-  /** @param release called once, when the connection is over */
+  /** @param release called once, when the connection closes */
   constructor(connection: Connection, clock: Clock, delayMs: number, release: () => void) {
     this.#connection = connection;
     this.#release = release;
@@ -21,7 +22,7 @@ export class ThrottledConnection implements ConnectionHandler {
     this.closed();
   }
 
-  /** What it sends is not looked at. */
+  /** Incoming data is discarded. */
   data(): void {}
 
   drain(): void {}

@@ -1,18 +1,21 @@
-// The answers of one connection that lie in memory until its peer takes them, in the account of all connections.
+// Accounts for one connection's unsent responses in the shared response memory pool.
 //
-//   room: how much may be read for an answer --> read --> send: given to the connection --> taken by the peer
-//         [ reserved ----------------------------------][ unsent -------------------------]
+//   reserve --> read records --> send --> read by the client
+//   [ reserved -----------------][ unsent -----------------]
 //
-// Only answers that can be made shorter ask for room first (records); the others count from when they are sent.
+// Only responses that can be shortened (those with records) reserve memory in advance. Others are counted
+// once sent.
 //
-// Must stay true: what is held is what is reserved and what is unsent; who waits for room hears when the connection ends.
+// Invariants:
+// - The reservation equals the reserved bytes plus the unsent bytes.
+// - A pending reserve() resolves when the connection closes.
 import type { Clock, Connection } from '@moldau/runtime';
 import type { Hold } from '../fairness/memory-account.ts';
 import { shareOfOne, type ConnectionAccounts } from './connection-accounts.ts';
 import { AnswerWindow, LEAST_WINDOW_BYTES } from './answer-window.ts';
 import type { Answered } from './request-pipeline.ts';
 
-/** Answers that a peer has not taken yet, in bytes, before its next request has to wait. */
+/** A connection's next request waits while it has more unsent response bytes than this. */
 export const MAX_UNSENT_BYTES = 1024 * 1024;
 
 export class UnsentAnswers {
@@ -33,19 +36,21 @@ export class UnsentAnswers {
     this.#window = new AnswerWindow(shareOfOne(answers));
   }
 
-  /** Bytes that the peer has taken, in all. */
+  /** The total response bytes that have left the send buffer. */
   get taken(): number {
     return this.#given - this.#connection.unsent;
   }
 
-  /** The peer does not take its answers: nothing new is to be made for it. */
+  /** True if the client is not reading its responses, so no new request should start. */
   get tooMany(): boolean {
     return this.#connection.unsent > MAX_UNSENT_BYTES;
   }
 
   /**
-   * Reserves memory for an answer of `wanted` bytes, or fewer: so many as it says. What was reserved before is given back; 0 does only that.
-   * @param atOnce where there is no room, the least is taken all the same
+   * Reserves memory for a response and returns the bytes granted, which may be fewer than requested. Releases
+   * the previous reservation first. Pass 0 to only release it.
+   *
+   * @param force if the pool is full, take the minimum window instead of waiting
    */
   room(wanted: number, atOnce = false): number | Promise<number> {
     this.#reserved = 0;
@@ -53,7 +58,7 @@ export class UnsentAnswers {
     this.#count();
     if (wanted === 0) return 0;
     const bytes = Math.min(wanted, this.#window.bytes);
-    // The first batch comes whole, however few bytes are wanted.
+    // The first batch is always returned in full, however few bytes were requested.
     const reserved = Math.max(bytes, LEAST_WINDOW_BYTES);
     if (this.#hold.ask(reserved, () => this.#granted?.())) {
       this.#reserved = reserved;

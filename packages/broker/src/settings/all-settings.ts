@@ -1,4 +1,4 @@
-// All settings by the resource they belong to.
+// All config definitions, by resource type.
 import { ACCEPTED_BROKER_SETTINGS } from './definitions/accepted-broker-settings.ts';
 import { CLIENT_METRICS_SETTINGS as CLIENT_METRICS_ROWS } from './definitions/client-metrics-settings.ts';
 import { GROUP_SETTINGS as GROUP_ROWS } from './definitions/group-settings.ts';
@@ -14,7 +14,7 @@ import { MOLDAU_SETTINGS } from './definitions/moldau-settings.ts';
 import { TOPIC_SETTINGS as TOPIC_ROWS } from './definitions/topic-settings.ts';
 import { byName, type SettingDefinitions } from './setting.ts';
 
-/** Kafka's and ours. */
+/** Kafka's broker configs, and Moldau's additions. */
 export const BROKER_SETTINGS: SettingDefinitions = byName(
   HONOURED_BROKER_SETTINGS,
   HONOURED_CONSUMER_SETTINGS,

@@ -1,4 +1,4 @@
-// Codes and messages as a Kafka 4.4.0 broker gave them.
+// The expected error codes and messages were recorded from a Kafka 4.4.0 broker.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
@@ -178,7 +178,7 @@ describe('IncrementalAlterConfigs', () => {
       'INVALID_REQUEST',
       'Cannot update these configs at default cluster level, broker id must be specified: [principal.builder.class]',
     ],
-    // Kafka opens another port; a broker here keeps the one that it was started with, and says so.
+    // Kafka opens a new port. Moldau keeps the listeners that it started with, and rejects the change.
     [
       'BROKER',
       '0',

@@ -1,7 +1,9 @@
-// Decides changes of settings: IncrementalAlterConfigs (KIP-339) and the older AlterConfigs, which replaces all settings of a resource.
+// Validates config changes and turns them into metadata changes. It implements IncrementalAlterConfigs
+// (KIP-339) and the older AlterConfigs, which replaces all configs of a resource.
 //
-// Each resource by itself succeeds or fails as a whole. Error codes and messages are Kafka's, down to its differences between kinds:
-// what is wrong with a broker's setting is INVALID_REQUEST, with a topic's INVALID_CONFIG.
+// Each resource succeeds or fails atomically and independently. Error codes and messages match Kafka's,
+// including its inconsistencies. For example, an invalid broker config is INVALID_REQUEST, but an invalid
+// topic config is INVALID_CONFIG.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { ConfigResource, MetadataChange } from '../image/change.ts';
 import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
@@ -24,14 +26,16 @@ import { refusal, SUCCESS, type Outcome } from './outcome.ts';
 import { brokerLayers } from './resolve-config.ts';
 import { topicConfigProblems } from './validate-topic-configs.ts';
 
-/** The longest value of a setting, in bytes. */
 export const MAX_CONFIG_VALUE_BYTES = 32_767;
 
 export interface AlterContext {
   readonly settings: BrokerSettings;
-  /** The broker that was asked: it takes changes for itself and for all. */
+  /**
+   * The broker that received the request. It accepts changes to its own configs and to the cluster-wide
+   * defaults.
+   */
   readonly brokerId: number;
-  /** `incremental`: what is not named stays. `replace`: it is removed. */
+  /** Configs that the request does not name are kept with `incremental`, and removed with `replace`. */
   readonly mode: 'incremental' | 'replace';
   readonly validateOnly: boolean;
   /**
@@ -46,7 +50,7 @@ export interface AlteredOutcome extends Outcome {
   readonly resourceName: string;
 }
 
-/** For `MetadataStore.propose`. The answers are in the order of the request. */
+/** Computes the changes for `MetadataStore.propose`, and one result per resource in request order. */
 export function alterConfigs(
   image: MetadataImage,
   resources: readonly AlteredResource[],
@@ -114,7 +118,7 @@ function alterResource(
   return { resource, configs: difference(stored, next) };
 }
 
-/** The grantor after the change (undefined: none), or the authorization error. */
+/** Returns the grantor after the change, undefined if there is none, or the authorization error. */
 function deadLetterGrantor(
   image: MetadataImage,
   { configs }: AlteredResource,
@@ -124,14 +128,18 @@ function deadLetterGrantor(
 ): Outcome | string | undefined {
   const topic = next.get('errors.deadletterqueue.topic.name')?.trim() ?? '';
   if (topic === '') return undefined;
-  // Setting a config to its current value counts, so that an administrator can take over as the grantor.
+  // Setting a config to its current value also triggers authorization, so that an administrator can become
+  // the grantor.
   const names = [...configs.map(({ name }) => name), ...Object.keys(difference(stored, next))];
   return names.some((name) => name.startsWith('errors.deadletterqueue.'))
     ? authorizeDeadLetters?.(image, topic)
     : stored.get(DEAD_LETTER_GRANTOR);
 }
 
-/** What no setting has to be looked at for. */
+/**
+ * Validates the parts of a request that do not depend on config definitions. Returns an error message or
+ * undefined.
+ */
 function requestProblem(
   resource: ConfigResource,
   { resourceName, configs }: AlteredResource,
@@ -272,7 +280,7 @@ function definitionsOf(resource: ConfigResource): typeof TOPIC_SETTINGS {
     topic: TOPIC_SETTINGS,
     broker: BROKER_SETTINGS,
     group: GROUP_SETTINGS,
-    // As in Kafka, whose lists of metrics can be replaced, not added to.
+    // As in Kafka, client metrics lists can be replaced, but APPEND and SUBTRACT are rejected.
     'client-metrics': new Map(),
   }[resource];
 }

@@ -1,28 +1,30 @@
-// A change of settings as a client asks for it: of one resource, by name, value and operation; and what is wrong with it before any
-// setting has been looked at.
+// One resource of an AlterConfigs or IncrementalAlterConfigs request, and the checks of its structure.
 
 export const AlterOperation = { SET: 0, DELETE: 1, APPEND: 2, SUBTRACT: 3 } as const;
-/** By the number of the operation. */
+/** Indexed by operation code. */
 export const OPERATION_NAMES = ['SET', 'DELETE', 'APPEND', 'SUBTRACT'];
 
 export interface AlteredResource {
-  /** As in the protocol, see `ConfigResourceType`. */
+  /** A `ConfigResourceType` code. */
   readonly resourceType: number;
   readonly resourceName: string;
   readonly configs: readonly {
     readonly name: string;
     readonly value: string | null;
-    /** See `AlterOperation`. Left out, as in AlterConfigs: SET. */
+    /** An `AlterOperation` code. Defaults to SET, because AlterConfigs has no operations. */
     readonly configOperation?: number;
   }[];
 }
 
-/** Settings of one resource, and of a change of it; brokers take names that nobody knows, so there must be an end to them. */
+/**
+ * Limits the configs of one resource, and of one request for it. Broker resources accept unknown names, so
+ * their number would otherwise be unbounded.
+ */
 export const MAX_CONFIGS_PER_RESOURCE = 1_000;
 
-/** Why nobody could carry it out, whatever the resource; undefined: somebody may. */
+/** Returns an error message if the changes are malformed for any resource type, or undefined. */
 export function malformedChange(configs: AlteredResource['configs']): string | undefined {
-  // Before anything is looked at: changes are decided while nobody else is served.
+  // Check the count first, because validation blocks the event loop.
   if (configs.length > MAX_CONFIGS_PER_RESOURCE) {
     return `A change can name ${MAX_CONFIGS_PER_RESOURCE} settings of a resource, not ${configs.length}.`;
   }

@@ -1,4 +1,5 @@
-// Which settings of brokers may be changed while they run (KIP-226), and for whom.
+// Dynamic broker configs (KIP-226). Validates which configs can change at run time, per broker or
+// cluster-wide, and tracks the resulting broker config.
 import { hasPlaceholder } from '@moldau/primitives/config-providers.ts';
 import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
 import { BROKER_SETTINGS } from './all-settings.ts';
@@ -9,8 +10,9 @@ import { parseSetting } from './setting-value.ts';
 const LISTENER_PREFIX = /^listener\.name\.[^.]+\.(.+)$/;
 
 /**
- * Validates the dynamic configs that a broker resource would have after a change. Returns the first problem.
- * The client receives it, so it never contains the value of a placeholder.
+ * Validates the dynamic configs that a broker resource would have after a change, and returns the first
+ * error. The client receives the error, so it never contains the value of a placeholder.
+ *
  * @param resourceName the broker id, or '' for the cluster-wide defaults
  */
 export function dynamicBrokerConfigProblem(
@@ -54,7 +56,7 @@ function withoutPlaceholders(configs: ConfigOverrides = new Map()): ConfigOverri
 /** SASL configs take effect at the next startup, where an invalid one would stop the broker. */
 export const isSaslProblem = (problem: string): boolean => problem.includes('sasl.');
 
-/** What is wrong with the settings that brokers would have, in Kafka's words; undefined when nothing is. */
+/** Returns Kafka's error message for invalid dynamic broker configs, or undefined if they are valid. */
 export function brokerConfigProblem(configs: ConfigOverrides, allBrokers: boolean): string | undefined {
   const names = [...configs.keys()];
   const refused =

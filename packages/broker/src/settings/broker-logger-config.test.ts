@@ -1,4 +1,4 @@
-// Codes and texts as a Kafka 4.3.1 broker gave them.
+// The expected error codes and messages were recorded from a Kafka 4.3.1 broker.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';

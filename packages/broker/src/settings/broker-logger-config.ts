@@ -1,5 +1,6 @@
-// The log levels of a broker as a config resource (KIP-412). There is one logger here, `root`: its level can be seen and changed while the
-// broker runs. It is not kept: after a restart the level is that of the start. Brokers of one process share the logger.
+// The broker's log level as a config resource (KIP-412). There is one logger, `root`, whose level can be
+// described and changed at run time. The level is not persisted across restarts. All brokers in a process
+// share the logger.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { AlterOperation, malformedChange, type AlteredResource } from './altered-resource.ts';
 import { ConfigSource } from './config-source.ts';
@@ -7,10 +8,14 @@ import type { DescribedConfig } from './describe-configs.ts';
 import { refusal, type Outcome } from './outcome.ts';
 
 const ROOT = 'root';
-/** As Kafka names them; the logger has the same in lower case. */
+/** Kafka's level names. The logger uses the same names in lower case. */
 const LEVELS = ['DEBUG', 'ERROR', 'FATAL', 'INFO', 'TRACE', 'WARN'];
 
-/** The loggers of broker `brokerId`, or why they cannot be told. @param level of the logger, in lower case */
+/**
+ * Describes the loggers of broker `brokerId`, or returns an error.
+ *
+ * @param level the logger's current level, in lower case
+ */
 export function describeBrokerLogger(
   resourceName: string,
   brokerId: number,
@@ -40,7 +45,10 @@ export function describeBrokerLogger(
   ];
 }
 
-/** The level that the logger is to get, in lower case (undefined: none is named), or why it cannot have it. */
+/**
+ * Returns the requested level in lower case, or an error. The level is undefined if the request has no
+ * configs.
+ */
 export function alterBrokerLogger(
   { resourceName, configs }: AlteredResource,
   brokerId: number,

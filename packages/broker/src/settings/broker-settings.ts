@@ -1,8 +1,9 @@
-// The settings that a broker runs with: from server.properties and --set to typed fields, every problem found at once.
+// Parses server.properties and `--set` into the broker's typed config, and reports all errors together.
 //
-//   file text, key=value ... -> given (text by name) -> checked -> BrokerSettings
+//     file text, key=value ... -> originals (text by name) -> validated -> BrokerConfig
 //
-// What a client may change while the broker runs (KIP-226) is laid over it by `withDynamicConfigs`; what a topic sets, by topic-config.ts.
+// `withDynamicConfigs` applies dynamic broker configs (KIP-226) on top of it. topic-config.ts applies topic
+// overrides.
 import type { Environment } from '@moldau/primitives/config-providers.ts';
 import { parseProperties } from '@moldau/primitives/properties.ts';
 import type { CleanerSettings } from '../log/compaction/cleaner-settings.ts';
@@ -25,14 +26,14 @@ export interface BrokerSettings {
   readonly placeholders: ConfigPlaceholders;
 
   readonly nodeId: number;
-  /** Somebody chose the id: a cluster does not give another. */
+  /** True if the operator set the id. Cluster mode then does not assign a different one. */
   readonly nodeIdIsSet: boolean;
   readonly brokerRack: string | null;
-  /** At least one: those for clients and other brokers, in the order of `listeners`. */
+  /** The client and inter-broker listeners, in the order of `listeners`. Never empty. */
   readonly listeners: readonly ListenerSettings[];
-  /** The one by which brokers reach each other. */
+  /** The inter-broker listener. */
   readonly peerListener: ListenerSettings;
-  /** `log.dirs`, or else `log.dir`; undefined when neither is set. */
+  /** The value of `log.dirs` or `log.dir`, or undefined if neither is set. */
   readonly logDir: string | undefined;
 
   readonly autoCreateTopicsEnable: boolean;
@@ -61,21 +62,21 @@ export interface BrokerSettings {
 
   readonly maxConnections: number;
   readonly maxConnectionsPerIp: number;
-  /** By address, over that. */
+  /** Overrides `maxConnectionsPerIp` for individual addresses. */
   readonly maxConnectionsPerIpOverrides: ReadonlyMap<string, number>;
   readonly maxConnectionsPerUser: number;
-  /** New ones a second. */
+  /** New connections per second. */
   readonly maxConnectionCreationRate: number;
-  /** -1: never. */
+  /** -1 disables the idle timeout. */
   readonly connectionsMaxIdleMs: number;
   readonly socketRequestMaxBytes: number;
-  /** Of a request before the client has logged in. */
+  /** The maximum request size before the client has authenticated. */
   readonly saslServerMaxReceiveSize: number;
   readonly connectionFailedAuthenticationDelayMs: number;
   readonly telemetryMaxBytes: number;
-  /** -1: a part of `memoryMaxBytes`. */
+  /** -1 derives the limit from `memoryMaxBytes`. */
   readonly queuedMaxRequestBytes: number;
-  /** -1: by the machine, see fairness/memory-plan.ts. */
+  /** -1 derives the limit from the machine's memory. See fairness/memory-plan.ts. */
   readonly memoryMaxBytes: number;
   readonly maxArrayLength: number;
   readonly maxDescribedConfigBytes: number;
@@ -102,9 +103,9 @@ export interface BrokerSettings {
   readonly offsetsTopicReplicationFactor: number;
   readonly offsetsTopicSegmentBytes: number;
 
-  /** There is an authorizer: access rules count. */
+  /** True if an authorizer is configured, so that ACLs are enforced. */
   readonly authorizerEnabled: boolean;
-  /** `User:name`, each. */
+  /** Principals in the form `User:name`. */
   readonly superUsers: ReadonlySet<string>;
   readonly allowEveryoneIfNoAclFound: boolean;
 
@@ -128,17 +129,19 @@ export interface BrokerSettings {
 }
 
 export interface SettingsOutcome {
-  /** Usable only when there are no problems; where one was found the default stands. */
+  /** Valid only if there are no errors. An invalid value is replaced by its default. */
   readonly settings: BrokerSettings;
-  /** Each a sentence that names the setting and what is wrong. */
+  /** One message per invalid config. */
   readonly problems: readonly string[];
-  /** One for each setting that is unknown or that the broker does not act on. */
+  /** One message per unknown or ignored config. */
   readonly warnings: readonly string[];
 }
 
 /**
- * @param file the text of a server.properties; empty when there is none
- * @param sets `key=value` each, stronger than the file
+ * Parses the static broker config.
+ *
+ * @param file the text of server.properties, or '' if there is none
+ * @param sets `key=value` overrides, which take precedence over the file
  * @param environment the variables that an `env` config provider reads
  */
 export function brokerSettingsFrom(
@@ -164,7 +167,7 @@ export function brokerSettingsFrom(
   return brokerSettingsOf(resolved.configs, problems, placeholders);
 }
 
-/** The same from configs by name, whose placeholders are already resolved. */
+/** Like `parseBrokerConfig`, for a map of configs whose placeholders are already resolved. */
 export function brokerSettingsOf(
   given: ReadonlyMap<string, string>,
   earlierProblems: readonly string[] = [],
@@ -198,8 +201,10 @@ export function brokerSettingsOf(
 }
 
 /**
- * The settings as clients have changed them since the start.
- * @param overrides weakest first: the cluster-wide ones (`image.brokerConfigs.get('')`), then those of the broker
+ * Returns the config with dynamic broker configs applied.
+ *
+ * @param overrides in increasing precedence: the cluster-wide defaults (`image.brokerConfigs.get('')`), then
+ *   the broker's own
  */
 export function withDynamicConfigs(
   settings: BrokerSettings,
@@ -210,7 +215,7 @@ export function withDynamicConfigs(
     : settings;
 }
 
-/** Like `withDynamicConfigs`, but also returns the problems of the resulting configuration. */
+/** Like `withDynamicConfigs`, but also returns the errors of the resulting configuration. */
 export function applyDynamicConfigs(
   { given, placeholders }: BrokerSettings,
   overrides: readonly (ConfigOverrides | undefined)[],
@@ -302,7 +307,7 @@ function typed(values: SettingValues): Omit<BrokerSettings, 'given' | 'placehold
   };
 }
 
-/** ADDRESS:NUMBER, separated by commas. */
+/** Parses comma-separated ADDRESS:NUMBER pairs. */
 function connectionOverrides(values: SettingValues): ReadonlyMap<string, number> {
   const pairs = (values.text('max.connections.per.ip.overrides') ?? '')
     .split(',')
@@ -319,7 +324,7 @@ function connectionOverrides(values: SettingValues): ReadonlyMap<string, number>
   );
 }
 
-/** Kafka's own authorizer, by its name of now and by the one from before KRaft. */
+/** Kafka's built-in authorizers for KRaft and for ZooKeeper. */
 const AUTHORIZERS: readonly string[] = [
   'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
   'kafka.security.authorizer.AclAuthorizer',
@@ -367,7 +372,7 @@ function transactions(values: SettingValues) {
   };
 }
 
-/** Who the broker is and where it is. */
+/** Parses the broker's id, rack, listeners and log dir. */
 function place(
   values: SettingValues,
 ): Pick<BrokerSettings, 'nodeId' | 'nodeIdIsSet' | 'brokerRack' | 'listeners' | 'peerListener' | 'logDir'> {
@@ -388,7 +393,7 @@ function place(
   };
 }
 
-/** What no single setting shows: Kafka's own checks between settings. */
+/** Applies Kafka's checks of config combinations. */
 function checkTogether(values: SettingValues): void {
   const number = (name: string): number => values.number(name);
   if (values.isSet('broker.id') && values.isSet('node.id')) {

@@ -1,4 +1,5 @@
-// The settings of a client metrics subscription (KIP-714): checked when they are set, and as a value for whoever matches clients.
+// Validates the configs of client metrics subscriptions (KIP-714), and parses them for matching against
+// clients.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { RE2JS } from 're2js';
 import { boundedPattern } from '../fairness/bounded-pattern.ts';
@@ -17,7 +18,7 @@ import type { SettingDefinition, SettingValue } from './setting.ts';
 const MIN_INTERVAL_MS = 100;
 const MAX_INTERVAL_MS = 3_600_000;
 
-/** What is wrong with what is set, in Kafka's words and with its codes; undefined: nothing. */
+/** Returns Kafka's error for an invalid subscription, or undefined if it is valid. */
 export function clientMetricsProblem(configs: ConfigOverrides): Outcome | undefined {
   for (const name of configs.keys()) {
     if (!CLIENT_METRICS_SETTINGS.has(name)) {
@@ -45,7 +46,10 @@ export function clientMetricsProblem(configs: ConfigOverrides): Outcome | undefi
     : refusal(ErrorCode.INVALID_CONFIG, `Illegal client matching pattern: ${illegal}`);
 }
 
-/** A subscription as a value. What cannot be read (it was not checked by this code) asks for nothing. */
+/**
+ * Parses a subscription. An invalid one, which this code did not validate when it was stored, requests no
+ * metrics.
+ */
 function clientMetricsSubscription(configs: ConfigOverrides): ClientMetricsSubscription {
   if (clientMetricsProblem(configs) !== undefined) {
     return { metrics: [], intervalMs: MAX_INTERVAL_MS, match: new Map() };
@@ -60,20 +64,20 @@ function clientMetricsSubscription(configs: ConfigOverrides): ClientMetricsSubsc
   };
 }
 
-/** The default interval: of clients that no subscription matches. */
+/** Returns the push interval of clients that match no subscription. */
 export function defaultPushIntervalMs(): number {
   return valueOf(new Map(), 'interval.ms') as number;
 }
 
-/** The subscriptions of now, as values: the same list until one changes. */
+/** Caches the parsed subscriptions. `current` returns the same array until a subscription changes. */
 export class ClientMetricsSubscriptions {
   readonly #image: () => MetadataImage;
   #configs: ReadonlyMap<string, ConfigOverrides> | undefined;
-  /** A change of one compiles the patterns of no other. */
+  /** Avoids recompiling the patterns of unchanged subscriptions. */
   readonly #known = new WeakMap<ConfigOverrides, ClientMetricsSubscription>();
   #current: readonly ClientMetricsSubscription[] = [];
 
-  /** @param image the one of now */
+  /** @param image returns the current metadata image */
   constructor(image: () => MetadataImage) {
     this.#image = image;
   }
@@ -98,7 +102,7 @@ function valueOf(configs: ConfigOverrides, name: string): SettingValue | undefin
   return 'problem' in parsed ? undefined : parsed.value;
 }
 
-/** `selector=regular expression`; it may not cost much, whatever an administrator writes. */
+/** Parses `selector=regular expression`. The cost of matching is bounded for any pattern. */
 function parsePattern(text: string): readonly [ClientSelector, TextPattern] | undefined {
   const [selector, expression, ...more] = text.split('=').map((part) => part.trim());
   const known = CLIENT_SELECTORS.find((name) => name === selector);

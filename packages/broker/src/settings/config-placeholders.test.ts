@@ -1,4 +1,4 @@
-// Config providers in a running broker (the case t02), with static and dynamic configs.
+// Tests config providers in a running broker, with static and dynamic configs.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -72,7 +72,7 @@ test('the error for a dynamic config never contains the value of a placeholder',
   assert.match(problemOf({ unknown: placeholder, 'sasl.enabled.mechanisms': 'NONE' }), /is NONE/);
 });
 
-/** A directory of secrets, and the broker configs that allow reading it. */
+/** Creates a directory of secrets, and returns the broker configs that allow reading it. */
 function secrets(t: TestContext) {
   const directory = mkdtempSync(join(tmpdir(), 'moldau-providers-'));
   t.after(() => rmSync(directory, { recursive: true }));

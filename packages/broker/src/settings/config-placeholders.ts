@@ -20,7 +20,7 @@ import { parseSetting } from './setting-value.ts';
 import { definitionOf } from './setting-values.ts';
 
 export interface ResolvedConfigs {
-  /** Omits the configs that have a problem. */
+  /** Omits the configs that could not be resolved. */
   readonly configs: ConfigOverrides;
   readonly problems: readonly string[];
 }
@@ -44,7 +44,7 @@ export class ConfigPlaceholders {
     }
   }
 
-  /** @param configs must not be modified afterwards */
+  /** Resolves all placeholders. The result is cached, so `configs` must not be modified afterwards. */
   resolve(configs: ConfigOverrides): ResolvedConfigs {
     let resolved = this.#resolved.get(configs);
     if (resolved === undefined) this.#resolved.set(configs, (resolved = this.#resolveAll(configs)));

@@ -1,4 +1,4 @@
-// The kinds of things that have settings, by their numbers in the protocol.
+// The protocol types of the config APIs: resource types, config sources and alter operations.
 import type { ConfigResource } from '../image/change.ts';
 
 export const ConfigResourceType = {
@@ -10,7 +10,7 @@ export const ConfigResourceType = {
   GROUP: 32,
 } as const;
 
-/** The kind, or undefined for one that has no settings in the metadata. */
+/** Returns undefined for a resource type whose configs are not stored in the metadata. */
 export function configResourceOf(type: number): ConfigResource | undefined {
   switch (type) {
     case ConfigResourceType.TOPIC:

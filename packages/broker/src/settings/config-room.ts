@@ -1,7 +1,9 @@
-// Room for the settings of what need not exist to have some: groups, and subscriptions to client metrics. Anybody can make up names for them, and what
-// they take as stored says little: 50 bytes of a group are 300 in memory, and all subscriptions are looked at for each client that asks.
+// Limits the total size of group configs and client metrics subscriptions. A client can create these under
+// any name, and their stored size understates their cost. 50 bytes of group config take 300 bytes in memory,
+// and every subscription is matched against each client.
 //
-// Must stay true: a change that adds nothing is never refused, so what was there before a limit can be changed and removed.
+// Invariants: a change that adds nothing is never rejected, so configs that already exceed a limit can still
+// be changed and removed.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { ConfigResource } from '../image/change.ts';
 import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
@@ -15,7 +17,10 @@ interface Limit {
   readonly used: (image: MetadataImage) => number;
 }
 
-/** A pattern with a number of repetitions, or a class of Unicode, is that much work however short it is. */
+/**
+ * The minimum cost of a pattern with a counted repetition or a Unicode class, which is expensive even if it
+ * is short.
+ */
 const LARGE_PATTERN = 250;
 
 const patternSteps = (pattern: string): number =>
@@ -56,7 +61,7 @@ const LIMITS: readonly Limit[] = [
   ),
 ];
 
-/** For the changes of one decision. */
+/** Tracks usage across the changes of one request. */
 export class ConfigRoom {
   readonly #image: MetadataImage;
   readonly #used = new Map<Limit, number>();
@@ -65,7 +70,9 @@ export class ConfigRoom {
     this.#image = image;
   }
 
-  /** Takes what the change adds, or refuses it. To be asked before the settings are checked, which compiles their patterns. */
+  /**
+   * Reserves what a change adds, or returns an error. Call it before validation, which compiles the patterns.
+   */
   take(resource: ConfigResource, current: ConfigOverrides, next: ConfigOverrides): Outcome | undefined {
     const taken: [Limit, number][] = [];
     for (const limit of LIMITS) {

@@ -1,4 +1,4 @@
-// Where the value of a setting comes from, as DescribeConfigs and CreateTopics answer it.
+// The source of a config value, as DescribeConfigs and CreateTopics report it.
 
 export const ConfigSource = {
   UNKNOWN: 0,
@@ -13,7 +13,7 @@ export const ConfigSource = {
 } as const;
 export type ConfigSource = (typeof ConfigSource)[keyof typeof ConfigSource];
 
-/** The settings of brokers by strength: each with the source that its values have. */
+/** One level in the precedence order of broker configs. */
 export interface BrokerConfigLayer {
   readonly source: ConfigSource;
   readonly configs: ReadonlyMap<string, string>;

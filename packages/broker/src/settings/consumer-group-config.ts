@@ -1,4 +1,5 @@
-// The settings of consumer groups of the new protocol (KIP-848): those of one group, and the broker's that hold for all.
+// The configs of consumer groups that use the consumer protocol (KIP-848): per-group values and broker-wide
+// values.
 import type { GroupValue } from './group-configs.ts';
 import type { SettingValues } from './setting-values.ts';
 
@@ -15,11 +16,11 @@ export const consumerGroupConfig = (value: GroupValue): ConsumerGroupConfig => (
 });
 
 export interface ConsumerGroupsSettings {
-  /** `group.consumer.max.size`: members of one group. */
+  /** `group.consumer.max.size`: the maximum number of members per group. */
   readonly maxSize: number;
-  /** `group.consumer.assignors`, the default first. */
+  /** `group.consumer.assignors`. The first is the default. */
   readonly assignors: readonly string[];
-  /** `group.consumer.migration.policy`, in small letters. */
+  /** `group.consumer.migration.policy`, in lower case. */
   readonly migrationPolicy: string;
   /** `group.consumer.regex.refresh.interval.ms` */
   readonly patternRefreshIntervalMs: number;

@@ -8,7 +8,10 @@ import { ConfigResourceType } from './config-resource.ts';
 import { ConfigSource } from './config-source.ts';
 import { describeConfigs, type DescribedConfig, type DescribedResource } from './describe-configs.ts';
 
-/** What Kafka 4.4.0 tells of a topic with retention.ms=1000 and cleanup.policy=compact,delete: name, type, value, source, names of the synonyms. */
+/**
+ * Kafka 4.4.0's description of a topic with retention.ms=1000 and cleanup.policy=compact,delete. Each row has
+ * the name, type, value, source and synonym names.
+ */
 // oxfmt-ignore
 const OF_KAFKA: readonly (readonly [string, number, string, keyof typeof ConfigSource, readonly string[]])[] = [
   ['cleanup.policy', 7, 'compact,delete', 'DYNAMIC_TOPIC_CONFIG', ['cleanup.policy', 'log.cleanup.policy']],
@@ -17,7 +20,7 @@ const OF_KAFKA: readonly (readonly [string, number, string, keyof typeof ConfigS
   ['compression.type', 2, 'producer', 'DEFAULT_CONFIG', ['compression.type']],
   ['compression.zstd.level', 3, '3', 'DEFAULT_CONFIG', ['compression.zstd.level']],
   ['delete.retention.ms', 5, '86400000', 'DEFAULT_CONFIG', ['log.cleaner.delete.retention.ms']],
-  // Of Kafka 4.4.
+  // Added in Kafka 4.4.
   ['errors.deadletterqueue.group.enable', 1, 'false', 'DEFAULT_CONFIG', []],
   ['file.delete.delay.ms', 5, '60000', 'DEFAULT_CONFIG', ['log.segment.delete.delay.ms']],
   ['flush.messages', 5, '9223372036854775807', 'DEFAULT_CONFIG', ['log.flush.interval.messages']],

@@ -1,8 +1,9 @@
-// What a client is told about settings: DescribeConfigs for a topic, a broker, all brokers, a group; and a new topic's settings in
-// the answer to CreateTopics.
+// Implements DescribeConfigs for every resource type, and describes a new topic's configs for the
+// CreateTopics response.
 //
-// The list of synonyms of a value is everything that could give it, strongest first, with what each is set to. As in Kafka it begins
-// with the setting itself under the broker's name; what stands before that is another setting's business.
+// A config's synonyms are all sources that could provide its value, in order of precedence. As in Kafka, the
+// list starts at the broker config that corresponds to it. Synonyms with higher precedence are listed only
+// under their own name.
 import { hasPlaceholder } from '@moldau/primitives/config-providers.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
@@ -33,7 +34,7 @@ const TYPE_CODES: Readonly<Record<SettingType, number>> = {
 };
 const UNKNOWN_TYPE = 0;
 
-/** Of settings that are only accepted. */
+/** Appended to the documentation of configs that are accepted but ignored. */
 const WITHOUT_EFFECT = 'Kept, checked and shown; without effect on this broker.';
 
 export interface DescribedSynonym {
@@ -42,27 +43,29 @@ export interface DescribedSynonym {
   readonly source: ConfigSource;
 }
 
-/** One setting, named as in the protocol. */
+/** One config, with the field names of the protocol. */
 export interface DescribedConfig {
   readonly name: string;
-  /** Null when it has none, and always when it is sensitive. */
+  /** Null if the config has no value or is sensitive. */
   readonly value: string | null;
   readonly readOnly: boolean;
   readonly configSource: ConfigSource;
   readonly isSensitive: boolean;
   readonly synonyms: readonly DescribedSynonym[];
-  /** The protocol's number of the type; 0 for a setting that is not known. */
+  /** The protocol's type code, or 0 for an unknown config. */
   readonly configType: number;
   readonly documentation: string;
 }
 
 export interface DescribeContext {
   readonly settings: BrokerSettings;
-  /** The broker that was asked: it describes itself and what holds for all. */
+  /** The broker that received the request. It describes only itself and the cluster-wide defaults. */
   readonly brokerId: number;
-  /** Of the logger, in lower case; left out where nobody asks for it. */
+  /** The logger's level in lower case. Needed only to describe BROKER_LOGGER resources. */
   readonly logLevel?: string;
-  /** Settings of this broker that follow from flags and ports, e.g. `listeners`, as if they had been set at the start. */
+  /**
+   * Values derived from CLI flags and bound ports, such as `listeners`. They are reported as static configs.
+   */
   readonly facts?: ReadonlyMap<string, string>;
 }
 
@@ -70,7 +73,7 @@ export interface DescribedResource extends Outcome {
   readonly configs: readonly DescribedConfig[];
 }
 
-/** All settings of the resource, or those in `names`, in the order of their names. */
+/** Describes all configs of a resource, or only those in `names`, sorted by name. */
 export function describeConfigs(
   image: MetadataImage,
   resource: {
@@ -129,7 +132,7 @@ export function describeConfigs(
   }
 }
 
-/** A topic with these overrides, whether it is there yet or not. */
+/** Describes the configs of a topic with these overrides. The topic does not need to exist yet. */
 export function describeTopic(
   overrides: ConfigOverrides | undefined,
   layers: readonly BrokerConfigLayer[],
@@ -161,7 +164,7 @@ function describeGroup(
   });
 }
 
-/** Nothing but the subscription itself can set them, so that is the only synonym. */
+/** Only the subscription can set these configs, so it is their only synonym. */
 function describeClientMetrics(overrides: ConfigOverrides | undefined): DescribedConfig[] {
   return [...CLIENT_METRICS_SETTINGS.values()].map((definition) => {
     const own = { configs: overrides, source: ConfigSource.CLIENT_METRICS_CONFIG };
@@ -193,7 +196,10 @@ function describeBroker(layers: readonly BrokerConfigLayer[]): DescribedConfig[]
   return [...known, ...unknown].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** Hides what dynamic placeholders resolve to. Otherwise a client could read the broker's files and environment. */
+/**
+ * Hides the resolved values of dynamic placeholders. Otherwise a client could read the broker's files and
+ * environment.
+ */
 function redactResolved(
   configs: readonly DescribedConfig[],
   { brokerConfigs }: MetadataImage,
@@ -208,7 +214,7 @@ function redactResolved(
   }));
 }
 
-/** Only what was set for all brokers. */
+/** Describes only the configs that have a cluster-wide dynamic default. */
 function describeAllBrokers(overrides: ConfigOverrides | undefined): DescribedConfig[] {
   const layers: BrokerConfigLayer[] = [
     { source: ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG, configs: overrides ?? new Map() },
@@ -244,7 +250,7 @@ function documentationOf({ documentation, honoured }: SettingDefinition): string
   return honoured ? documentation : `${documentation} ${WITHOUT_EFFECT}`.trimStart();
 }
 
-/** A setting of whoever knows what: it may be a secret, so its value is not shown. */
+/** An unknown config may be a secret, so its value is hidden. */
 function describeUnknown(name: string, synonyms: readonly DescribedSynonym[]): DescribedConfig {
   return {
     name,
@@ -268,8 +274,8 @@ function ownSynonym(
 }
 
 /**
- * The synonyms of a topic's setting. Kafka tells of none when only `log.retention.hours` and its like are set; here what was set is told, so
- * that nobody has to guess where a value comes from.
+ * Returns the broker synonyms of a topic config. Kafka reports none if only a variant in another unit, such
+ * as `log.retention.hours`, is set. Moldau reports that variant, so that the source of the value is visible.
  */
 function topicSynonyms(topicSetting: string, layers: readonly BrokerConfigLayer[]): DescribedSynonym[] {
   const [first] = TOPIC_SYNONYMS.get(topicSetting) ?? [];

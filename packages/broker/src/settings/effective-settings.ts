@@ -1,4 +1,5 @@
-// The settings as they are now: what the broker was started with, and over it what clients have changed since (KIP-226), for all brokers and for this one.
+// The current broker config: the static config, overridden by the cluster-wide and per-broker dynamic configs
+// (KIP-226).
 import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
 import { withDynamicConfigs, type BrokerSettings } from './broker-settings.ts';
 
@@ -9,7 +10,7 @@ export class EffectiveSettings {
   #configs: ReadonlyMap<string, ConfigOverrides> | undefined;
   #current: BrokerSettings;
 
-  /** @param image the one of now */
+  /** @param image returns the current metadata image */
   constructor(started: BrokerSettings, image: () => MetadataImage, brokerId: number) {
     this.#started = started;
     this.#image = image;
@@ -17,7 +18,7 @@ export class EffectiveSettings {
     this.#current = started;
   }
 
-  /** Worked out anew only when the settings of brokers have changed. */
+  /** Recomputed only when the dynamic broker configs have changed. */
   get current(): BrokerSettings {
     const configs = this.#image().brokerConfigs;
     if (configs !== this.#configs) {

@@ -1,5 +1,5 @@
-// The settings of one group (KIP-848, KIP-932, KIP-1071): resolved like a topic's, and held within the bounds that the broker's
-// settings draw for all groups.
+// Resolves and validates the configs of one group (KIP-848, KIP-932, KIP-1071). They fall back to broker
+// configs as topic configs do, and must be within the bounds that the broker config sets.
 import type { ConfigOverrides } from '../image/image.ts';
 import { BROKER_SETTINGS, GROUP_SETTINGS } from './all-settings.ts';
 import { ConfigSource, type BrokerConfigLayer } from './config-source.ts';
@@ -10,12 +10,12 @@ import { STICKY_ASSIGNOR } from './streams-group-config.ts';
 import type { Synonym } from './topic-synonyms.ts';
 
 /**
- * Stored with a group's configs, but not a config: clients can neither set nor describe it. It names the
- * client that last changed the dead-letter configs (security/acls/dead-letter-access.ts).
+ * Names the client that last changed the dead-letter configs (security/acls/dead-letter-access.ts). It is
+ * stored with a group's configs, but clients can neither set nor describe it.
  */
 export const DEAD_LETTER_GRANTOR = 'moldau.deadletterqueue.grantor';
 
-/** The broker's setting that a group's falls back to: `group.` before the name, where there is one. */
+/** Returns the broker config that a group config falls back to, or undefined if there is none. */
 export function groupSynonym(name: string): string | undefined {
   if (name === 'streams.assignor.name') return 'group.streams.assignors';
   return BROKER_SETTINGS.has(`group.${name}`) ? `group.${name}` : undefined;
@@ -36,7 +36,7 @@ export function resolveGroupConfig(
   );
 }
 
-/** The setting with its lower and its upper bound. */
+/** Each group config, with the broker configs that give its lower and upper bounds. */
 const BOUNDS: readonly (readonly [name: string, min: string | undefined, max: string | undefined])[] = [
   ...['consumer', 'share', 'streams'].flatMap((kind) =>
     ['session.timeout.ms', 'heartbeat.interval.ms', 'assignment.interval.ms'].map(
@@ -63,7 +63,10 @@ const BOUNDS: readonly (readonly [name: string, min: string | undefined, max: st
   ['streams.task.offset.interval.ms', 'group.streams.min.task.offset.interval.ms', undefined],
 ];
 
-/** Every problem with what is set for a group, in Kafka's words; the first is what Kafka answers (INVALID_CONFIG). */
+/**
+ * Returns all validation errors of a group's configs, with Kafka's messages. Kafka reports the first as
+ * INVALID_CONFIG.
+ */
 export function groupConfigProblems(
   configs: ConfigOverrides,
   layers: readonly BrokerConfigLayer[],

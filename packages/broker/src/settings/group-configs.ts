@@ -1,5 +1,5 @@
-// The settings of all groups of one kind as they are now, typed: a group's own (`GROUP` configs), or else the broker's. Asked for with every request, worked out
-// when something was set.
+// Caches the typed config of each group of one type. A group's overrides take precedence over the broker
+// config. Every request reads the config, so it is recomputed only after a change.
 import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
 import { GROUP_SETTINGS } from './all-settings.ts';
 import type { BrokerSettings } from './broker-settings.ts';
@@ -7,7 +7,7 @@ import { resolveGroupConfig } from './group-config.ts';
 import { brokerLayers } from './resolve-config.ts';
 import type { SettingDefinition, SettingValue } from './setting.ts';
 
-/** The value of one of the group's settings. */
+/** Returns the resolved value of one group config. */
 export type GroupValue = (name: string) => SettingValue | undefined;
 
 const NO_OVERRIDES: ConfigOverrides = new Map();
@@ -20,7 +20,7 @@ export class GroupConfigs<Config> {
   #known = new WeakMap<ConfigOverrides, { readonly config: Config }>();
   #brokerConfigs: MetadataImage['brokerConfigs'] | undefined;
 
-  /** @param image the one of now */
+  /** @param image returns the current metadata image */
   constructor(
     image: () => MetadataImage,
     settings: BrokerSettings,

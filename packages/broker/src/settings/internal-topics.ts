@@ -1,15 +1,15 @@
-// The broker's own topics.
+// The names of the internal topics.
 
-/** Where consumer groups live. */
+/** Stores group metadata and committed offsets. */
 export const GROUP_METADATA_TOPIC = '__consumer_offsets';
 
-/** Where transactions live. */
+/** Stores the state of transactions. */
 export const TRANSACTION_STATE_TOPIC = '__transaction_state';
 
-/** Where the state of share groups lives. */
+/** Stores the state of share partitions. */
 export const SHARE_STATE_TOPIC = '__share_group_state';
 
-/** Kafka's name for the partition of the metadata. No topic can have it. */
+/** Kafka's name for its metadata log. It is reserved, so no topic can have it. */
 export const METADATA_TOPIC = '__cluster_metadata';
 
 export const INTERNAL_TOPICS: ReadonlySet<string> = new Set([

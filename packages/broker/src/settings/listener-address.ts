@@ -1,19 +1,19 @@
-// Where a listener is, as `listeners` and `advertised.listeners` write it: NAME://host:port.
+// Parses a listener address in the form that `listeners` and `advertised.listeners` use: NAME://host:port.
 
 export interface ListenerAddress {
-  /** Empty where it stands for every address. */
+  /** Empty means all interfaces. */
   readonly host: string;
   readonly port: number;
 }
 
 export interface NamedAddress extends ListenerAddress {
-  /** In capitals, as Kafka compares them. */
+  /** In upper case, because Kafka compares listener names that way. */
   readonly name: string;
 }
 
 const LISTENER = /^([A-Za-z0-9_.-]+):\/\/(?:\[([^\]]*)\]|([^:/]*)):(\d{1,5})$/;
 
-/** The listener that `text` names. Undefined when it is none. */
+/** Returns undefined if `text` is not a valid listener address. */
 export function parseListener(text: string): NamedAddress | undefined {
   const match = LISTENER.exec(text);
   const port = Number(match?.[4]);

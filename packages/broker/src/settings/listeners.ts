@@ -1,9 +1,9 @@
-// The listeners of a broker, as Kafka names them: where each is, where clients are told that it is, and how one gets in.
+// Parses the broker's listeners: their bind addresses, advertised addresses and security protocols.
 //
-//   listeners                        CLIENTS://:9092,INSIDE://:9093      controller.listener.names are left out
-//   advertised.listeners             CLIENTS://broker.example:9092       what clients of that listener are told
-//   listener.security.protocol.map   CLIENTS:SASL_SSL,INSIDE:PLAINTEXT   names of protocols stand for themselves
-//   listener.name.clients.…          a setting for one of them (setting-values.ts)
+//     listeners                        CLIENTS://:9092,INSIDE://:9093      controller listeners are ignored
+//     advertised.listeners             CLIENTS://broker.example:9092       the address that clients receive
+//     listener.security.protocol.map   CLIENTS:SASL_SSL,INSIDE:PLAINTEXT   a protocol name maps to itself
+//     listener.name.clients.…          overrides a config for one listener
 import { parseListener, type ListenerAddress, type NamedAddress } from './listener-address.ts';
 import { saslSettings, type SaslSettings } from './sasl-settings.ts';
 import type { SettingValues } from './setting-values.ts';
@@ -13,33 +13,33 @@ const PROTOCOLS = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'] as const;
 export type SecurityProtocol = (typeof PROTOCOLS)[number];
 
 export interface ListenerSettings {
-  /** In capitals. */
+  /** In upper case. */
   readonly name: string;
   readonly protocol: SecurityProtocol;
-  /** Undefined: `listeners` is not set. */
+  /** Undefined if `listeners` is not set. */
   readonly address: ListenerAddress | undefined;
-  /** Where clients reach it; undefined: where it listens. */
+  /** The address that clients connect to. Undefined means the bind address. */
   readonly advertised: ListenerAddress | undefined;
-  /** How one logs in; undefined: nobody is asked to. */
+  /** Undefined if the listener does not use SASL. */
   readonly sasl: SaslSettings | undefined;
-  /** Undefined: it speaks no TLS. */
+  /** Undefined if the listener does not use TLS. */
   readonly tls: TlsSettings | undefined;
-  /** Beside those for all listeners together; undefined: none of its own. */
+  /** The listener's limit, which applies in addition to the broker-wide one. Undefined if it has none. */
   readonly maxConnections: number | undefined;
-  /** New ones a second, likewise. */
+  /** The listener's limit on new connections per second. Undefined if it has none. */
   readonly connectionCreationRate: number | undefined;
 }
 
 const NOT_SET: NamedAddress = { name: 'PLAINTEXT', host: '', port: 0 };
 
-/** At least one. */
+/** Parses the listeners. The result is never empty. */
 export function listenersOf(values: SettingValues): readonly ListenerSettings[] {
   const controllers = new Set(values.list('controller.listener.names').map((name) => name.toUpperCase()));
   const named = (setting: string): readonly NamedAddress[] =>
     addresses(setting, values).filter(({ name }) => !controllers.has(name));
   const set = named('listeners');
   const advertised = new Map(named('advertised.listeners').map((address) => [address.name, address]));
-  // Without `listeners` there is one, of whatever name it is advertised under.
+  // If `listeners` is not set, there is one listener, named after the first advertised listener.
   const listeners = set.length > 0 ? set : [{ ...NOT_SET, name: [...advertised.keys()][0] ?? NOT_SET.name }];
   checkTogether(listeners, advertised, values);
   return listeners.map(({ name, host, port }) => {
@@ -61,7 +61,10 @@ export function listenersOf(values: SettingValues): readonly ListenerSettings[] 
   });
 }
 
-/** The listener by which brokers reach each other: the one that is named, or one without TLS and login, or the first. */
+/**
+ * Selects the inter-broker listener. It is the one that `inter.broker.listener.name` names, else the first
+ * with the inter-broker protocol (PLAINTEXT by default), else the first listener.
+ */
 export function peerListenerOf(
   listeners: readonly ListenerSettings[],
   values: SettingValues,

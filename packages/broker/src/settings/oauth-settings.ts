@@ -1,16 +1,16 @@
-// Which tokens OAUTHBEARER takes: whose keys have signed them, and what they have to say. Also for one listener alone.
+// The OAUTHBEARER configs of a listener: the source of the signing keys, and the claims that a JWT must have.
 import type { SettingValues } from './setting-values.ts';
 
 export interface OauthSettings {
-  /** Where the keys are published (JWKS): https, http or file. */
+  /** The JWKS endpoint, as an https, http or file URL. */
   readonly keysUrl: string;
   readonly refreshMs: number;
   readonly retryMs: number;
   readonly expectedIssuer: string | undefined;
-  /** One of them has to be named; empty: whatever is. */
+  /** A JWT must have one of these audiences. An empty list accepts any. */
   readonly expectedAudience: readonly string[];
   readonly clockSkewSeconds: number;
-  /** The claim that names the user. */
+  /** The claim that holds the principal name. */
   readonly userClaim: string;
 }
 

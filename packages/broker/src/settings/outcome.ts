@@ -1,4 +1,4 @@
-// What became of one request for one thing: Kafka's error code, and a message where there is more to say than the code does.
+// The result for one resource of an admin request: a Kafka error code and an optional message.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 
 export interface Outcome {

@@ -1,11 +1,15 @@
-// What the broker needs of its own topics, whatever is set for them or for all topics: groups and transactions of everybody live in them, and one setting
-// (`retention.ms`, `max.message.bytes`) would lose their offsets or keep them from committing. Other settings hold as they are set.
+// Forces safe values for the configs of internal topics, regardless of topic and broker configs. These topics
+// hold the state of all groups and transactions. A wrong `retention.ms` would lose offsets, and a wrong
+// `max.message.bytes` would block commits. Other configs apply as usual.
 import type { TopicConfig } from './topic-config.ts';
 
-/** Kafka's default of `message.max.bytes`: coordinators are tested with batches of this size. */
+/** Kafka's default for `message.max.bytes`. The coordinators are tested with batches of this size. */
 const LEAST_BATCH_BYTES = 1_048_588;
 
-/** @param compacts false: its records build upon each other, and whoever writes them deletes what is out of date */
+/**
+ * @param compacts false for a topic whose records depend on earlier ones. Its coordinator deletes obsolete
+ *   records.
+ */
 export function ownTopicConfig(config: TopicConfig, compacts: boolean): TopicConfig {
   return {
     ...config,

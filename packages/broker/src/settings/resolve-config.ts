@@ -1,9 +1,9 @@
-// The value of one setting of a topic, a group or a broker, through all that may set it, strongest first:
+// Resolves the value of one topic, group or broker config, in this order of precedence:
 //
-//   the resource's own -> one broker's (dynamic) -> all brokers' (dynamic) -> the start's (static) -> default
+//     resource override -> per-broker dynamic -> cluster-wide dynamic -> static -> default
 //
-// Must stay true: a stored text that does not parse (written by another version) is passed over, never an error: what is stored was
-// checked when it was accepted.
+// Invariants: a stored value that does not parse is skipped, and is never an error. It was valid for the
+// version that accepted it.
 import type { MetadataImage } from '../image/image.ts';
 import type { BrokerSettings } from './broker-settings.ts';
 import { ConfigSource, type BrokerConfigLayer } from './config-source.ts';
@@ -16,7 +16,7 @@ export interface ResolvedConfig extends ParsedSetting {
   readonly source: ConfigSource;
 }
 
-/** What is set for brokers, strongest first. */
+/** Returns the broker config layers, in order of precedence. */
 export function brokerLayers(
   image: MetadataImage,
   settings: BrokerSettings,
@@ -36,7 +36,10 @@ export function brokerLayers(
   ];
 }
 
-/** The value of `definition` where `own` may set it, or else one of `synonyms` in `layers`; undefined when it has none, not even a default. */
+/**
+ * Resolves a config from the resource's `overrides`, then from its `synonyms` in `layers`, then from its
+ * default. Returns undefined if it has no value.
+ */
 export function resolveConfig(
   definition: SettingDefinition,
   own: { readonly configs: ReadonlyMap<string, string> | undefined; readonly source: ConfigSource },
@@ -73,7 +76,7 @@ function parseSynonym({ name, factor }: Synonym, text: string | undefined): Pars
   if (parsed === undefined || factor === 1) {
     return parsed;
   }
-  // A negative number of hours is Kafka's other way of saying "for ever".
+  // In Kafka, any negative number of hours or minutes means unlimited.
   const value = (parsed.value as number) < 0 ? -1 : (parsed.value as number) * factor;
   return { value, text: String(value) };
 }

@@ -1,4 +1,4 @@
-// How one logs in at a listener: which mechanisms it offers, and what each of them has to know.
+// The SASL configs of a listener: the enabled mechanisms, and the configs of each.
 import { JaasError, parseJaasOptions } from './jaas-config.ts';
 import { oauthSettings, type OauthSettings } from './oauth-settings.ts';
 import type { SettingValues } from './setting-values.ts';
@@ -8,15 +8,18 @@ export type SaslMechanism = (typeof SASL_MECHANISMS)[number];
 
 export interface MechanismSettings {
   readonly name: SaslMechanism;
-  /** A login lasts so many ms; the client logs in anew before (KIP-368). 0: as long as the connection. */
+  /** The session lifetime in ms, within which the client must reauthenticate (KIP-368). 0 means unlimited. */
   readonly maxReauthMs: number;
 }
 
 export interface SaslSettings {
   readonly mechanisms: readonly MechanismSettings[];
-  /** Users and their passwords from `sasl.jaas.config`, for PLAIN; undefined: those that are kept for SCRAM have them, too. */
+  /**
+   * The PLAIN users and passwords from `sasl.jaas.config`. If undefined, PLAIN checks the stored SCRAM
+   * credentials.
+   */
   readonly plainUsers: ReadonlyMap<string, string> | undefined;
-  /** Undefined: OAUTHBEARER is not offered. */
+  /** Undefined if OAUTHBEARER is not enabled. */
   readonly oauth: OauthSettings | undefined;
 }
 

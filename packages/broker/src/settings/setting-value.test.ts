@@ -1,4 +1,4 @@
-// Texts, messages and results as Kafka 4.3.1 has them.
+// The expected values and messages are those of Kafka 4.3.1.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';

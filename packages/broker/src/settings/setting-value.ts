@@ -1,17 +1,22 @@
-// A setting's value: from text to its type and back to the text that clients are shown, by Kafka's rules and with its messages.
+// Parses a config value and formats it for clients, with Kafka's rules and error messages.
 //
-// Must stay true: parsing is total (any text gives a value or a problem), and the text of a value parses to the same value again.
+// Invariants:
+// - Parsing never throws. Any text gives a value or an error.
+// - The formatted text of a value parses to the same value.
 import assert from 'node:assert/strict';
 import { checkOf } from './valid-values.ts';
 import type { SettingDefinition, SettingType, SettingValue } from './setting.ts';
 
 export interface ParsedSetting {
   readonly value: SettingValue;
-  /** As Kafka shows it: trimmed, booleans in lower case, numbers without leading zeros, lists without duplicates. */
+  /**
+   * The value as Kafka formats it: trimmed, with lower-case booleans, no leading zeros and no duplicate list
+   * items.
+   */
   readonly text: string;
 }
 
-/** The value of `text`, or the whole sentence that says why it has none. */
+/** Returns the parsed value, or the complete error message. */
 export function parseSetting(
   definition: SettingDefinition,
   text: string,
@@ -94,7 +99,7 @@ function parseDouble(text: string): number | undefined {
     : undefined;
 }
 
-/** As Java writes a double: always with a fraction, and with an exponent outside 10^-3 to 10^7. */
+/** Formats a double as Java does: always with a fraction, and with an exponent outside 10^-3 to 10^7. */
 function doubleText(number: number): string {
   const size = Math.abs(number);
   if (!Number.isFinite(number)) {
@@ -108,7 +113,7 @@ function doubleText(number: number): string {
   return plain.includes('.') ? plain : `${plain}.0`;
 }
 
-/** Java's trim: all characters up to the space, and no others. */
+/** Like Java's String.trim(), removes only characters up to U+0020. */
 function trim(text: string): string {
   let [start, end] = [0, text.length];
   while (start < end && text.charCodeAt(start) <= 0x20) start += 1;

@@ -1,21 +1,23 @@
-// The values of broker settings by name: what was set, and the default of each where it was not.
+// Looks up parsed broker config values by name, and falls back to their defaults.
 //
-// Settings of security can be set for one listener alone, and for one way to log in there:
+// Security configs can be overridden for one listener, and for one SASL mechanism of that listener:
 //
-//   sasl.enabled.mechanisms                                     all listeners
-//   listener.name.clients.sasl.enabled.mechanisms               the listener CLIENTS, over that
-//   listener.name.clients.plain.sasl.jaas.config                its mechanism PLAIN, over that
+//     sasl.enabled.mechanisms                           all listeners
+//     listener.name.clients.sasl.enabled.mechanisms     overrides it for the listener CLIENTS
+//     listener.name.clients.plain.sasl.jaas.config      applies to the PLAIN mechanism of that listener
 import { BROKER_SETTINGS } from './all-settings.ts';
 import { parseSetting } from './setting-value.ts';
 import type { SettingDefinition, SettingValue } from './setting.ts';
 
 const OF_LISTENER = /^listener\.name\.[^.]+\.(.+)$/;
 const OF_MECHANISM = /^(?:plain|scram-sha-256|scram-sha-512|oauthbearer|gssapi)\.(.+)$/;
-/** What may be set for one listener. */
+/** The configs that accept a listener prefix. */
 const BY_LISTENER =
   /^(?:ssl\.|sasl\.|(?:connections\.max\.reauth\.ms|max\.connections|max\.connection\.creation\.rate)$)/;
 
-/** The config that a listener-prefixed name overrides, or undefined if the name has no valid prefix. */
+/**
+ * Returns the config that a listener-prefixed name overrides, or undefined if the name has no valid prefix.
+ */
 export function unprefixedName(name: string): string | undefined {
   const ofListener = OF_LISTENER.exec(name)?.[1];
   if (ofListener === undefined) return undefined;
@@ -23,7 +25,7 @@ export function unprefixedName(name: string): string | undefined {
   return BY_LISTENER.test(general) ? general : undefined;
 }
 
-/** What is known of the setting, that of one listener included. */
+/** Returns the definition of a broker config, which may have a listener prefix. */
 export function definitionOf(name: string): SettingDefinition | undefined {
   const general = unprefixedName(name);
   if (general === undefined) return BROKER_SETTINGS.get(name);
@@ -36,7 +38,7 @@ export class SettingValues {
   readonly #problems: string[];
   readonly #prefixes: readonly string[];
 
-  /** @param prefixes of names that come before the general one, the strongest first */
+  /** @param prefixes tried in order before the unprefixed name */
   constructor(
     values: ReadonlyMap<string, SettingValue>,
     problems: string[],
@@ -47,12 +49,12 @@ export class SettingValues {
     this.#prefixes = prefixes;
   }
 
-  /** As they are for one listener. */
+  /** Returns a view with the overrides of one listener. */
   ofListener(listener: string): SettingValues {
     return new SettingValues(this.#values, this.#problems, [`listener.name.${listener.toLowerCase()}.`]);
   }
 
-  /** As they are for one way to log in at a listener. */
+  /** Returns a view with the overrides of one SASL mechanism of a listener. */
   ofMechanism(listener: string, mechanism: string): SettingValues {
     const ofListener = `listener.name.${listener.toLowerCase()}.`;
     return new SettingValues(this.#values, this.#problems, [
@@ -65,7 +67,7 @@ export class SettingValues {
     return this.#set(name) !== undefined;
   }
 
-  /** It is set for this listener alone. */
+  /** Returns true if the config is set with this view's listener prefix. */
   isSetForListener(name: string): boolean {
     return this.#prefixes.some((prefix) => this.#values.has(prefix + name));
   }

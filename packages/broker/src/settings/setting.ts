@@ -1,5 +1,5 @@
-// What a setting is: the shape of the rows in `definitions/`. The rows are data, converted from Kafka's own tables of names, types,
-// defaults and valid values; everything that reads, checks, describes or alters settings works from them.
+// The type of the config definitions in `definitions/`. They were converted from Kafka's tables of names,
+// types, defaults and valid values. All code that parses, validates, describes or alters configs uses them.
 
 export type SettingType =
   | 'BOOLEAN'
@@ -13,38 +13,44 @@ export type SettingType =
   | 'PASSWORD';
 
 /**
- * BOOLEAN: boolean. INT, SHORT, LONG, DOUBLE: number; a LONG beyond the safe integers becomes the largest (smallest) safe one, which
- * for times and sizes means the same: no limit. LIST: string[]. The others: string.
+ * A parsed value. BOOLEAN is a boolean, LIST is a string array, the numeric types are numbers, and the others
+ * are strings. A LONG is clamped to the safe integer range, which for times and sizes still means unlimited.
  */
 export type SettingValue = boolean | number | string | readonly string[];
 
-/** Where a setting may be changed while the broker runs (KIP-226): nowhere, for one broker only, or for one or all. */
+/** The update mode of a config (KIP-226). A `cluster-wide` config can also be set per broker. */
 export type DynamicScope = 'read-only' | 'per-broker' | 'cluster-wide';
 
 export interface SettingDefinition {
   readonly name: string;
   readonly type: SettingType;
-  /** As text, in the form that a client is shown; null: no value. */
+  /** The default as clients see it, or null if there is none. */
   readonly default: string | null;
-  /** In the notation of Kafka's documentation, see `valid-values.ts`; undefined: whatever the type allows. */
+  /**
+   * The valid values in the notation of Kafka's documentation (see `valid-values.ts`). Undefined allows any
+   * value of the type.
+   */
   readonly valid?: string;
-  /** True when the broker acts on it. The others are kept, described and checked, and the start warns about them. */
+  /**
+   * True if the broker applies the config. Other configs are stored, described and validated, and cause a
+   * warning at startup.
+   */
   readonly honoured: boolean;
   readonly dynamic: DynamicScope;
-  /** Left out of descriptions unless it was set: for tests and emergencies. */
+  /** An internal config, for tests and emergencies. It is described only if it is set. */
   readonly internal?: true;
-  /** What it does, in a sentence or two of ours; empty where the broker does not act on it. */
+  /** The description for users. May be empty for a config that has no effect. */
   readonly documentation: string;
 }
 
-/** A password or a key: its value is never shown. */
+/** Returns true for a password or a key, whose value is never shown. */
 export function isSensitive(definition: SettingDefinition): boolean {
   return definition.type === 'PASSWORD';
 }
 
 export type SettingDefinitions = ReadonlyMap<string, SettingDefinition>;
 
-/** The definitions by name, in the order of the names. */
+/** Indexes definitions by name, in sorted order. */
 export function byName(...lists: readonly (readonly SettingDefinition[])[]): SettingDefinitions {
   const all = lists.flat().sort((a, b) => (a.name < b.name ? -1 : 1));
   return new Map(all.map((definition) => [definition.name, definition]));

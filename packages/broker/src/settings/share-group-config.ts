@@ -1,4 +1,4 @@
-// The settings of one share group (KIP-932), typed: its own (`GROUP` configs), or else the broker's `group.share.*`.
+// The typed config of one share group (KIP-932). It falls back to the broker's `group.share.*` configs.
 import type { MetadataImage } from '../image/image.ts';
 import type { BrokerSettings } from './broker-settings.ts';
 import { GroupConfigs, type GroupValue } from './group-configs.ts';
@@ -9,13 +9,13 @@ export interface ShareGroupConfig {
   readonly assignmentIntervalMs: number;
   readonly recordLockDurationMs: number;
   readonly deliveryCountLimit: number;
-  /** Records in flight in one partition. */
+  /** The maximum number of in-flight records per share partition. */
   readonly maxRecordLocks: number;
-  /** `latest`, `earliest`, or `by_duration:` and an ISO 8601 duration. */
+  /** `latest`, `earliest`, or `by_duration:` followed by an ISO 8601 duration. */
   readonly autoOffsetReset: string;
   readonly readCommitted: boolean;
   readonly renewsLocks: boolean;
-  /** Empty: none. */
+  /** Empty if the group has no dead-letter topic. */
   readonly deadLetterTopic: string;
   readonly copiesToDeadLetters: boolean;
 }
@@ -37,9 +37,9 @@ function shareGroupConfig(value: GroupValue): ShareGroupConfig {
   };
 }
 
-/** The settings of all share groups as they are now. */
+/** The current configs of all share groups. */
 export class ShareGroupConfigs extends GroupConfigs<ShareGroupConfig> {
-  /** @param image the one of now */
+  /** @param image returns the current metadata image */
   constructor(image: () => MetadataImage, settings: BrokerSettings, brokerId: number) {
     super(image, settings, brokerId, shareGroupConfig);
   }

@@ -1,10 +1,10 @@
-// The broker's settings of share groups (KIP-932) that are not a group's own.
+// The broker-wide share group configs (KIP-932), which a group cannot override.
 import type { SettingValues } from './setting-values.ts';
 
 export interface ShareSettings {
   /** `group.share.max.share.sessions` */
   readonly maxSessions: number;
-  /** `group.share.max.size`: members of one group. */
+  /** `group.share.max.size`: the maximum number of members per group. */
   readonly maxGroupSize: number;
   readonly updatesPerSnapshot: number;
   readonly pruneIntervalMs: number;

@@ -1,5 +1,5 @@
-// Typed configs of streams groups (KIP-1071): those of the broker, and those of one group, which fall back to
-// the broker's `group.streams.*`.
+// The typed configs of streams groups (KIP-1071): broker-wide values, and per-group values that fall back to
+// the broker's `group.streams.*` configs.
 import type { GroupValue } from './group-configs.ts';
 import type { SettingValues } from './setting-values.ts';
 

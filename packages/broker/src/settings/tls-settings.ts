@@ -1,12 +1,15 @@
-// How a listener speaks TLS: whose certificates it shows, and whose it trusts (KIP-651 for PEM).
+// The TLS configs of a listener: its keystore and its truststore. PEM support follows KIP-651.
 //
-//   ssl.keystore.type=PEM     ssl.keystore.location: a file with key and certificates, or both as text: ssl.keystore.key, ssl.keystore.certificate.chain
-//   PKCS12, JKS               ssl.keystore.location, ssl.keystore.password
-//   ssl.truststore.type=PEM   ssl.truststore.location or ssl.truststore.certificates; without one, the authorities that the system trusts
+//     ssl.keystore.type=PEM     ssl.keystore.location (a file with the key and the certificates), or inline
+//                               in
+//                               ssl.keystore.key and ssl.keystore.certificate.chain
+//     PKCS12, JKS               ssl.keystore.location, ssl.keystore.password
+//     ssl.truststore.type=PEM   ssl.truststore.location or ssl.truststore.certificates. Default: the system's
+//                               CAs
 import type { SettingValues } from './setting-values.ts';
 
 export interface StoreSettings {
-  /** As it was written. */
+  /** The store type, as configured. */
   readonly type: string;
   readonly location: string | undefined;
   readonly password: string | undefined;
@@ -15,15 +18,15 @@ export interface StoreSettings {
 export interface TlsSettings {
   readonly clientAuth: 'none' | 'requested' | 'required';
   readonly keys: StoreSettings & {
-    /** PEM, as text. */
+    /** The inline certificate chain, in PEM format. */
     readonly chain: string | undefined;
     readonly key: string | undefined;
-    /** Of the key itself, where it is encrypted. */
+    /** The password of the key, if it is encrypted. */
     readonly keyPassword: string | undefined;
   };
   readonly trusted: StoreSettings & { readonly certificates: string | undefined };
   readonly protocols: readonly string[];
-  /** Empty: those of the system. */
+  /** An empty list selects the platform's defaults. */
   readonly cipherSuites: readonly string[];
   readonly principalMappingRules: string;
 }
@@ -32,7 +35,12 @@ const PROTOCOLS: readonly string[] = ['TLSv1.2', 'TLSv1.3'];
 /** Many Kafka configs still list these. Java accepts the names but never negotiates them, and neither do we. */
 const OBSOLETE_PROTOCOLS: readonly string[] = ['SSLv2Hello', 'SSLv3', 'TLSv1', 'TLSv1.1'];
 
-/** @param asksForLogin as in Kafka, such a listener asks for certificates only if that is set for it alone */
+/**
+ * Parses the TLS configs of a listener.
+ *
+ * @param usesSasl as in Kafka, a SASL_SSL listener requests client certificates only if `ssl.client.auth` is
+ *   set with its prefix
+ */
 export function tlsSettings(listener: string, asksForLogin: boolean, general: SettingValues): TlsSettings {
   const values = general.ofListener(listener);
   const text = (name: string): string | undefined => values.text(name) ?? undefined;

@@ -1,12 +1,12 @@
-// How long delegation tokens last, and what their secrets are made with.
+// The configs of delegation tokens (KIP-48).
 import type { SettingValues } from './setting-values.ts';
 
 export interface TokenSettings {
-  /** `delegation.token.secret.key`; undefined: there are no tokens. */
+  /** `delegation.token.secret.key`. Undefined disables delegation tokens. */
   readonly secretKey: string | undefined;
-  /** No token lasts longer, however often it is renewed. */
+  /** The maximum lifetime of a token, regardless of renewals. */
   readonly maxLifetimeMs: number;
-  /** It has to be renewed within. */
+  /** The time after which a token expires unless it is renewed. */
   readonly expiryMs: number;
 }
 

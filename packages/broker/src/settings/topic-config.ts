@@ -1,4 +1,4 @@
-// The settings of one topic, resolved and typed: what partitions, logs and checks of produced records work with.
+// The resolved, typed config of one topic, which partitions, logs and produce validation use.
 import type { LogConfig } from '../log/partition-log.ts';
 import type { ConfigOverrides, MetadataImage } from '../image/image.ts';
 import { INTERNAL_TOPICS, SHARE_STATE_TOPIC } from './internal-topics.ts';
@@ -11,15 +11,15 @@ import type { SettingDefinition, SettingValue } from './setting.ts';
 import { TOPIC_SYNONYMS } from './topic-synonyms.ts';
 
 export interface TopicConfig {
-  /** What the log needs. */
+  /** The configs that the log storage needs. */
   readonly log: LogConfig;
   readonly maxMessageBytes: number;
   /** Limit on one record of a compressed batch, after decompression. */
   readonly maxDecompressedMessageBytes: number;
   readonly messageTimestampType: 'CreateTime' | 'LogAppendTime';
-  /** `Number.MAX_SAFE_INTEGER`: no bound. */
+  /** `Number.MAX_SAFE_INTEGER` means unlimited. */
   readonly messageTimestampBeforeMaxMs: number;
-  /** `Number.MAX_SAFE_INTEGER`: no bound. */
+  /** `Number.MAX_SAFE_INTEGER` means unlimited. */
   readonly messageTimestampAfterMaxMs: number;
   readonly minInsyncReplicas: number;
   readonly compressionType: 'producer' | 'uncompressed' | 'gzip' | 'snappy' | 'lz4' | 'zstd';
@@ -32,8 +32,9 @@ export interface TopicConfig {
 }
 
 /**
- * The settings of `topic` as they are in `image`; a topic that is not there has those of a new one.
- * @param brokerId whose dynamic settings count; the first broker of the process if it is left out
+ * Returns the config of `topic` in `image`. A topic that does not exist gets the defaults.
+ *
+ * @param brokerId the broker whose dynamic configs apply. Default: the first broker of the process.
  */
 export function topicConfigOf(
   image: MetadataImage,
@@ -45,7 +46,9 @@ export function topicConfigOf(
   return INTERNAL_TOPICS.has(topic) ? ownTopicConfig(config, topic !== SHARE_STATE_TOPIC) : config;
 }
 
-/** The same for many topics. Most have no settings of their own, or the same as others: what follows from those is worked out once. */
+/**
+ * Returns a cached version of `getTopicConfig` for many topics. Topics with equal overrides share one result.
+ */
 export function topicConfigsOf(
   image: MetadataImage,
   settings: BrokerSettings,
@@ -74,7 +77,7 @@ export function topicConfigFrom(
       segmentJitterMs: number('segment.jitter.ms'),
       segmentIndexBytes: number('segment.index.bytes'),
       indexIntervalBytes: number('index.interval.bytes'),
-      // The broker's own settings may be any negative number for "no limit".
+      // In the broker configs, any negative number means unlimited.
       retentionMs: Math.max(-1, number('retention.ms')),
       retentionBytes: Math.max(-1, number('retention.bytes')),
       fileDeleteDelayMs: number('file.delete.delay.ms'),
@@ -101,7 +104,7 @@ export function topicConfigFrom(
   };
 }
 
-/** The value of one setting, for those who need not resolve all of them. */
+/** Resolves a single topic config, which is cheaper than resolving all of them. */
 export function topicSetting(
   name: string,
   overrides: ConfigOverrides | undefined,
@@ -120,7 +123,10 @@ export function resolveTopicConfig(
   return resolveConfig(definition, own, TOPIC_SYNONYMS.get(definition.name) ?? [], layers);
 }
 
-/** `internal.segment.bytes` is stronger and may be smaller, as in Kafka: tests fill segments quickly with it. */
+/**
+ * As in Kafka, `internal.segment.bytes` overrides `segment.bytes` and has a lower minimum. Tests use it to
+ * roll segments quickly.
+ */
 function segmentBytes(
   overrides: ConfigOverrides | undefined,
   layers: readonly BrokerConfigLayer[],

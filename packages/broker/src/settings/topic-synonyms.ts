@@ -1,9 +1,9 @@
-// Which broker settings stand behind a topic's setting when the topic does not set it: strongest first, with what turns the broker's
-// unit into the topic's. A setting that is not here has only its default.
+// Maps each topic config to the broker configs that it falls back to, in order of precedence. A topic config
+// that is not listed falls back to its default.
 
 export interface Synonym {
   readonly name: string;
-  /** Multiplies the broker's value. */
+  /** Converts the broker config's unit to the topic config's unit. */
   readonly factor: number;
 }
 
@@ -51,7 +51,7 @@ const UNCHANGED = [
   'compression.zstd.level',
 ];
 
-/** By the topic's setting. */
+/** Keyed by the name of the topic config. */
 export const TOPIC_SYNONYMS: ReadonlyMap<string, readonly Synonym[]> = new Map([
   ...Object.entries(OTHERS),
   ...WITH_LOG.map((name): [string, readonly Synonym[]] => [name, [same(`log.${name}`)]]),
@@ -63,7 +63,7 @@ function same(name: string): Synonym {
   return { name, factor: 1 };
 }
 
-/** The broker's settings that say the same in different units: strongest first. */
+/** Groups of broker configs that express one value in different units, in order of precedence. */
 const BROKER_FAMILIES: readonly (readonly string[])[] = [
   ['log.roll.ms', 'log.roll.hours'],
   ['log.roll.jitter.ms', 'log.roll.jitter.hours'],
@@ -71,9 +71,9 @@ const BROKER_FAMILIES: readonly (readonly string[])[] = [
   ['log.retention.ms', 'log.retention.minutes', 'log.retention.hours'],
 ];
 
-/** The settings that may give the value of the broker's setting `name`, as descriptions list them. */
+/** Returns the synonyms that DescribeConfigs lists for the broker config `name`. */
 export function brokerSynonyms(name: string): readonly string[] {
   const family = BROKER_FAMILIES.find((names) => names.includes(name));
-  // log.flush.scheduler.interval.ms is only a fallback, not another name.
+  // log.flush.scheduler.interval.ms is only a fallback, so it has no synonyms itself.
   return family === undefined || name === 'log.flush.scheduler.interval.ms' ? [name] : family;
 }

@@ -1,16 +1,21 @@
-// Which values of a type a setting takes, written as in Kafka's documentation so that the definitions stay data:
+// Builds validators from the "valid values" notation of Kafka's documentation, so that the definitions can be
+// plain data:
 //
-//   [1,...]                     a number, at least 1                      [0,...,1]    from 0 to 1
-//   [1,...,9] or -1             from 1 to 9, or -1                        [a, b]       one of these texts (each item, for a LIST)
-//   (case insensitive) [a, b]   one of these in whatever case             non-empty string, non-empty list, non-null string
-//   [partitionId]:[brokerId],[partitionId]:[brokerId],...                 throttled replicas, or *
-//   [latest, earliest, by_duration:PnDTnHnMn.nS]                          a share group's start
-//
+//     [1,...]                     a number, at least 1
+//     [0,...,1]                   from 0 to 1
+//     [1,...,9] or -1             from 1 to 9, or -1
+//     [a, b]                      one of these strings (for a LIST, each item)
+//     (case insensitive) [a, b]   one of these strings, ignoring case
+//     non-empty string, non-empty list, non-null string
+//     [partitionId]:[brokerId],[partitionId]:[brokerId],...   throttled replicas, or *
+//     [latest, earliest, by_duration:PnDTnHnMn.nS]            the offset reset policy of a share group
 // The messages are Kafka's, because tools and tests match on them.
 import assert from 'node:assert/strict';
 import type { SettingValue } from './setting.ts';
 
-/** What is wrong with the value, to stand behind "Invalid value X for configuration Y: "; undefined when it is fine. */
+/**
+ * Returns the text that follows "Invalid value X for configuration Y: ", or undefined if the value is valid.
+ */
 export type Check = (
   value: SettingValue,
   name: string,
@@ -18,7 +23,7 @@ export type Check = (
 
 const checks = new Map<string, Check>();
 
-/** The check that a notation stands for. */
+/** Returns the validator for a notation. */
 export function checkOf(notation: string): Check {
   let check = checks.get(notation);
   if (check === undefined) {
@@ -55,7 +60,7 @@ function parseNotation(notation: string): Check {
     notation === 'non-null string' || notation === 'non-empty list',
     `unknown notation of valid values: ${notation}`,
   );
-  // A text is never null, and Kafka takes an empty list here as well unless the quorum needs it.
+  // A parsed string is never null. Kafka also accepts an empty list here, unless the quorum needs the config.
   return () => undefined;
 }
 

@@ -1,4 +1,3 @@
-// Whether a topic may have these settings: each by itself, and what must hold between them.
 import type { ConfigOverrides } from '../image/image.ts';
 import { TOPIC_SETTINGS } from './all-settings.ts';
 import type { BrokerConfigLayer } from './config-source.ts';
@@ -6,8 +5,10 @@ import { parseSetting } from './setting-value.ts';
 import { topicSetting } from './topic-config.ts';
 
 /**
- * Every problem, in Kafka's words; the first is what Kafka answers (INVALID_CONFIG).
- * @param layers what is set for brokers, as the rules between settings count those too
+ * Validates a topic's configs, individually and in combination, and returns all errors with Kafka's messages.
+ * Kafka reports the first as INVALID_CONFIG.
+ *
+ * @param layers the broker configs, which provide the values that the topic does not override
  */
 export function topicConfigProblems(
   configs: ConfigOverrides,

@@ -1,4 +1,3 @@
-// What members' acknowledgements bring about: how each record will be once that is stored, and what is to be stored, as few batches.
 import { StoredState, type StoredBatch } from '../coordinator/share/stored-batches.ts';
 import {
   AcknowledgeType,
@@ -10,6 +9,7 @@ import {
 } from './delivery.ts';
 import type { Span } from './spans.ts';
 
+/** Collects the state changes of acknowledgements and coalesces them into state batches for one write. */
 export class Changes implements StateChange {
   readonly stored: StoredBatch[] = [];
   readonly givenUp: GivenUp[] = [];
@@ -21,7 +21,7 @@ export class Changes implements StateChange {
     this.#limits = limits;
   }
 
-  /** The span with the change that `type` makes. */
+  /** Records the acknowledgement and returns the span with its pending change. */
   of(span: Span, type: number, deliveryCount: number): Span {
     const { firstOffset, lastOffset } = span;
     const isExhausted = type === AcknowledgeType.RELEASE && deliveryCount >= this.#limits.deliveryCountLimit;
@@ -51,7 +51,7 @@ function storedStateOf(type: number): StoredState {
   return type === AcknowledgeType.RELEASE ? StoredState.AVAILABLE : StoredState.ARCHIVED;
 }
 
-/** Neighbours of which the same is said. */
+/** Splits an acknowledgement batch into runs of offsets with the same type. */
 export function runsOf({
   firstOffset,
   lastOffset,

@@ -1,9 +1,12 @@
-// Records that a share group has given up, written to its dead-letter topic (KIP-1191, Kafka 4.4), each with headers that say where it lies and why:
+// Writes the records that a share group has archived to its dead-letter topic (KIP-1191, Kafka 4.4). Headers
+// identify the source record and the reason.
 //
-//   rejected, or delivered too often --> [the record itself, out of the log] --> batches --> leader of the topic's partition --> done with, and stored
+//   rejected or delivery limit reached --> copy from the log (optional) --> produce --> store as archived
 //
-// Must stay true: a record is done with only once its letter is written, so that a broker that dies in between writes it twice and never not at all; but nobody waits for
-// ever: what the topic does not take after some tries is told, and given up all the same.
+// Invariants:
+// - A record is stored as archived only after its dead letter has been written. A crash in between causes a
+//   duplicate, never a loss.
+// - Retries are limited. If they all fail, the loss is reported and the record is archived anyway.
 import { CompressionError } from '@moldau/protocol/compression/codec.ts';
 import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
 import {
@@ -27,25 +30,28 @@ import type { GivenUp } from './delivery.ts';
 export interface DeadLetterTopic {
   readonly name: string;
   readonly partitions: number;
-  /** Key, value and headers of the record go with its letter. */
+  /** Whether dead letters include the original key, value and headers. */
   readonly copies: boolean;
 }
 
 export interface DeadLettersOptions {
   readonly clock: Clock;
   readonly decompression: Decompression;
-  /** Where the group wants them; undefined: nowhere. A text says why its topic takes none. */
+  /**
+   * Returns the group's dead-letter topic, undefined if it has none, or a string that explains why the topic
+   * is unusable.
+   */
   topicOf(groupId: string, sourceTopic: string): Promise<DeadLetterTopic | string | undefined>;
   produce(topic: string, partition: number, records: Uint8Array): Promise<ErrorCode>;
   readonly onLost: (id: SharePartitionId, givenUp: readonly GivenUp[], reason: string) => void;
 }
 
-/** Letters go in batches of about so many bytes, and the log is read in pieces of so many. */
+/** Approximate size of a produced batch and of one log read. */
 const BATCH_BYTES = 512 * 1024;
 const ATTEMPTS = 5;
 const FIRST_PAUSE_MS = 100;
 
-/** Kafka's words, for those who look for them. */
+/** These texts match Kafka's. */
 const REASONS = {
   rejected: 'Offset rejected by client.',
   exhausted: 'Offset delivery count exceeded the threshold.',
@@ -58,7 +64,7 @@ export class DeadLetters {
     this.#options = options;
   }
 
-  /** Resolves when they are written, or cannot be. */
+  /** Resolves when the dead letters are written or their loss has been reported. */
   async write(id: SharePartitionId, source: Partition, givenUp: readonly GivenUp[]): Promise<void> {
     const topic = await this.#options.topicOf(id.groupId, source.id.topic);
     if (topic === undefined) return;
@@ -84,7 +90,10 @@ export class DeadLetters {
     return undefined;
   }
 
-  /** Letters with the records themselves, from `from` on; returns the offset to go on with. */
+  /**
+   * Adds dead letters that contain the original records, starting at `from`. Returns the next offset to
+   * process.
+   */
   async #copy(letters: Letters, source: Partition, range: GivenUp, from: number): Promise<number> {
     const limits = { maxBytes: BATCH_BYTES, atLeastOneBatch: true, upToOffset: range.lastOffset + 1 };
     let next = from;
@@ -95,7 +104,7 @@ export class DeadLetters {
           for (let at = 0; at < buffer.length && !letters.isFull; at += batchSizeInBytes(buffer, at))
             next = await this.#copyBatch(letters, range, next, buffer, at);
         }
-        // Nothing there: the log has deleted them.
+        // An empty read means that the records have been deleted.
         return slice.byteLength === 0 ? range.lastOffset + 1 : next;
       } finally {
         for (const memory of slice.memory ?? []) memory.release();
@@ -154,7 +163,7 @@ const header = (name: string, value: string | number): RecordHeader => ({
   value: Buffer.from(String(value)),
 });
 
-/** What letters of the range have in common. */
+/** Builds the headers shared by all dead letters of the range. */
 const contextOf = (groupId: string, { id }: Partition, range: GivenUp): readonly RecordHeader[] => [
   header('topic', id.topic),
   header('partition', id.partition),
@@ -163,7 +172,7 @@ const contextOf = (groupId: string, { id }: Partition, range: GivenUp): readonly
   header('message', REASONS[range.reason]),
 ];
 
-/** One batch of letters. */
+/** Builds one batch of dead letters. */
 class Letters {
   readonly #timestamp: number;
   readonly #context: readonly RecordHeader[];
@@ -181,19 +190,22 @@ class Letters {
 
   add(offset: number, { key, value, headers }: Content): void {
     const context = [...this.#context, header('offset', offset)];
-    // A letter that is given up once more tells of its own topic.
+    // If the record is itself a dead letter, replace its old context headers.
     const own = headers.filter((one) => !context.some((ours) => ours.key === one.key));
     this.#builder.append(this.#timestamp, key, value, [...own, ...context]);
   }
 
-  /** Letters without the records; returns the offset to go on with. */
+  /** Adds dead letters without the original content. Returns the next offset to process. */
   name({ lastOffset }: GivenUp, from: number): number {
     let offset = from;
     for (; offset <= lastOffset && !this.isFull; offset++) this.add(offset, NO_CONTENT);
     return offset;
   }
 
-  /** A new one each time, since who stores it writes offsets into it; undefined: there are none. */
+  /**
+   * Returns a fresh copy on every call, because the log writes offsets into it. Undefined if the batch is
+   * empty.
+   */
   build(): Uint8Array | undefined {
     if (this.#builder.recordCount === 0) return undefined;
     this.#built ??= this.#builder.build();

@@ -1,15 +1,14 @@
-// What is said of records that a share group works on: ranges of offsets, how often they were delivered, what members did with them, and the numbers for
-// that on the wire and in `__share_group_state`.
+// Types for acquiring and acknowledging the records of a share partition.
 import type { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { StoredBatch } from '../coordinator/share/stored-batches.ts';
 
-/** What members say of records. Numbers of the wire. */
+/** The values used on the wire. */
 export const AcknowledgeType = { GAP: 0, ACCEPT: 1, RELEASE: 2, REJECT: 3, RENEW: 4 } as const;
 
 export interface AcknowledgedBatch {
   readonly firstOffset: number;
   readonly lastOffset: number;
-  /** One for all records, or one for each. */
+  /** One type for the whole batch, or one per record. */
   readonly acknowledgeTypes: readonly number[];
 }
 
@@ -22,7 +21,7 @@ export interface AcquiredRange extends OffsetRange {
   readonly deliveryCount: number;
 }
 
-/** A batch as it lies in the log. */
+/** The offset range of a batch in the log. */
 export interface ReadBatch extends OffsetRange {
   /** False for a batch of an aborted transaction. As in Kafka, markers are delivered and acknowledged as gaps. */
   readonly delivered: boolean;
@@ -32,30 +31,32 @@ export interface Acquisition {
   readonly memberId: string;
   readonly lockedUntilMs: number;
   readonly maxRecords: number;
-  /** Exactly `maxRecords`, if need be by cutting a batch; otherwise the batch that reaches it is taken whole. */
+  /**
+   * If true, a batch is split to acquire at most `maxRecords`. Otherwise the last batch is acquired in full.
+   */
   readonly strict: boolean;
-  /** Ranges of about so many records are told, so that clients can acknowledge them at once. */
+  /** Approximate size of the returned ranges, which clients can acknowledge as a unit. */
   readonly batchSize: number;
-  /** Where the log was read from. */
+  /** The offset at which the log was read. */
   readonly fromOffset: number;
   readonly batches: Iterable<ReadBatch>;
 }
 
-/** `group.share.*`, of one group as they are now. */
+/** A group's current `group.share.*` limits. */
 export interface DeliveryLimits {
-  /** Records in flight beyond which no others are begun. */
+  /** Once this many records are in flight, no new records are acquired. */
   readonly maxRecordLocks: number;
-  /** A record that was delivered so often is not delivered again. */
+  /** A record is archived after this many deliveries. */
   readonly deliveryCountLimit: number;
 }
 
-/** Records that are done with though nobody has accepted them. */
+/** Records that were archived without being accepted. */
 export interface GivenUp extends AcquiredRange {
-  /** `exhausted`: delivered as often as may be. */
+  /** `exhausted` means that the delivery count limit was reached. */
   readonly reason: 'rejected' | 'exhausted';
 }
 
-/** What has changed, and is to be stored. */
+/** A state change that must be persisted. */
 export interface StateChange {
   readonly stored: readonly StoredBatch[];
   readonly givenUp: readonly GivenUp[];

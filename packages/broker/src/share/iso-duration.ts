@@ -1,9 +1,10 @@
-// Durations as ISO 8601 and Java write them: PnDTnHnMn.nS, each part with a sign if need be.
-
 const PATTERN =
   /^([-+]?)P(?:([-+]?\d+)D)?(?:T(?:([-+]?\d+)H)?(?:([-+]?\d+)M)?(?:([-+]?\d+(?:[.,]\d*)?)S)?)?$/i;
 
-/** In ms. What is no duration is 0: settings are checked before they are stored. */
+/**
+ * Parses an ISO 8601 duration as Java does (PnDTnHnMn.nS, with optional signs) and returns milliseconds.
+ * Returns 0 for invalid text, which config validation has already excluded.
+ */
 export function durationMs(text: string): number {
   const [, sign, days = '0', hours = '0', minutes = '0', seconds = '0'] = PATTERN.exec(text) ?? [];
   const total =

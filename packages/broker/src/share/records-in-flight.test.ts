@@ -9,7 +9,7 @@ const { ACCEPT, RELEASE, REJECT, RENEW, GAP } = AcknowledgeType;
 const LIMITS: DeliveryLimits = { maxRecordLocks: 100, deliveryCountLimit: 5 };
 const LOCK_MS = 30;
 
-/** A log of batches of `size` records, of which members take from where the state says. */
+/** Simulates a log with batches of `size` records, from which members acquire at the state's next offset. */
 class Scene {
   state = new RecordsInFlight(0);
   nowMs = 0;
@@ -49,7 +49,7 @@ class Scene {
       .join(', ');
   }
 
-  /** Says it, and stores it. */
+  /** Acknowledges the records and completes the write. */
   say(memberId: string, firstOffset: number, lastOffset: number, ...types: number[]): unknown {
     const said = this.begin(memberId, firstOffset, lastOffset, ...types);
     this.state.settled(this.writes, true);
@@ -136,7 +136,7 @@ test('one bad record does not take good ones with it: they come in smaller parts
     for (const range of taken.split(', ')) {
       const [first = 0, last = 0] = range.split(' x')[0]?.split('-').map(Number) ?? [];
       sizes.push(last - first + 1);
-      // Who gets the bad one with others does none of them.
+      // The poison record fails every record delivered with it.
       if (first <= bad && bad <= last) {
         const said = scene.begin('a', first, last, RELEASE);
         assert.ok('givenUp' in said);

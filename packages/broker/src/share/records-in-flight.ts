@@ -1,20 +1,23 @@
-// What a share group (KIP-932) is doing with the records of one partition, as a state machine without clock or I/O. A record that was begun is in one state:
+// The delivery state of one share partition's records (KIP-932), as a state machine without clock or I/O.
 //
-//                    acquire, +1 delivery
-//      available ---------------------------> acquired (by a member, until its lock runs out) --accept, reject--> done
-//          ^                                     |
-//          +------- release, lock ran out -------+------- the same, but delivered as often as may be -----------> done
+//               acquire (delivery count + 1)
+//   available ------------------------------> acquired ------ accept, reject ------> done
+//       ^                                        |                                    ^
+//       +-------- release, lock expiry ----------+---- the same, at delivery limit ---+
 //
-// An acknowledgement counts once it is stored: until then the record stays acquired, with the change that is under way; if it cannot be stored the change
-// is taken back. Neighbours in the same state are one span, so that a million records in work by ten members are a few spans:
+// An acknowledgement takes effect once it is persisted. Until then the record stays acquired with a pending
+// change, which is dropped if the write fails. Adjacent records in the same state form one span, so a million
+// in-flight records need only a few spans:
 //
-//      start                                             end
-//   .....|  acquired  | done | acquired |  available  |  |.....     below start all is done, from end on nothing was begun
+//      start                                        end
+//   .....|  acquired  | done | acquired |  available  |.....   before start: done; from end: never acquired
 //
-// Must stay true:
-//   - spans cover start to end without holes, each record in one; done ones at the start are dropped, and start moves on;
-//   - a record leaves `acquired` by its own member, or when its lock has run out, or when the log has deleted it; and is done only once, for good;
-//   - there are never more spans than twice the records in flight, plus one.
+// Invariants:
+// - Spans cover start to end without gaps or overlaps. Leading done spans are dropped and the start offset
+//   advances.
+// - A record leaves `acquired` only through its own member, lock expiry or deletion from the log. `done` is
+//   final.
+// - There are at most 2n + 1 spans for n records in flight.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { StoredState, type StoredBatch } from '../coordinator/share/stored-batches.ts';
 import { Changes, runsOf } from './changes.ts';
@@ -35,7 +38,7 @@ export class RecordsInFlight {
   readonly #spans = new Spans();
   #start: number;
 
-  /** @param stored by offset; what lies between was begun, and never heard of again */
+  /** @param stored sorted by offset. Offsets between the batches become available with delivery count 0. */
   constructor(startOffset: number, stored: readonly StoredBatch[] = []) {
     this.#start = startOffset;
     for (const { firstOffset, lastOffset, deliveryState, deliveryCount } of stored) {
@@ -48,40 +51,42 @@ export class RecordsInFlight {
     this.#dropDone();
   }
 
-  /** Everything below is done. */
+  /** The share-partition start offset (SPSO). All earlier records are done. */
   get startOffset(): number {
     return this.#start;
   }
 
-  /** Nothing from here on was begun. */
+  /** The first offset that has never been acquired. */
   get endOffset(): number {
     const { last } = this.#spans;
     return last === undefined ? this.#start : last.lastOffset + 1;
   }
 
-  /** How many spans there are: what the state takes in memory. */
+  /** The number of spans, which determines the memory usage. */
   get size(): number {
     return this.#spans.size;
   }
 
-  /** Records that were begun and are not done. */
+  /** The number of tracked records that are not done. */
   get inFlight(): number {
     return this.#spans.count(({ state }) => state !== 'done');
   }
 
-  /** Records from `startOffset` on that are done, or will be once what is under way is stored. */
+  /**
+   * The number of records from `startOffset` on that are done, or will be once pending changes are persisted.
+   */
   get doneCount(): number {
     return this.#spans.count(({ change, state }) => (change?.to ?? state) === 'done');
   }
 
-  /** The first record that may be delivered; undefined while there are too many in flight to begin another. */
+  /** Returns the next offset to deliver, or undefined if the in-flight limit has been reached. */
   nextOffset({ maxRecordLocks }: DeliveryLimits): number | undefined {
     const next = this.#spans.find(isAvailable);
     if (next !== undefined) return next.firstOffset;
     return this.inFlight < maxRecordLocks ? this.endOffset : undefined;
   }
 
-  /** When the next lock runs out. */
+  /** When the next acquisition lock expires. */
   get nextExpiryMs(): number {
     let earliest = Infinity;
     for (const { state, change, lockedUntilMs } of this.#spans.all())
@@ -143,8 +148,9 @@ export class RecordsInFlight {
   }
 
   /**
-   * A member says what it did with records: all of it counts, or nothing. What is to be stored must be `settled` as `write`.
-   * @param batches by offset, none over another
+   * Applies a member's acknowledgements atomically. The caller must persist the result and then call
+   * `completeWrite`.
+   * @param batches sorted by offset and non-overlapping
    */
   acknowledge(
     memberId: string,
@@ -167,7 +173,10 @@ export class RecordsInFlight {
     return changes;
   }
 
-  /** Releases a departed member's records. The delivery counts, because a record may have crashed the member. */
+  /**
+   * Releases a departed member's records. The delivery is counted, because a record may have crashed the
+   * member.
+   */
   release(memberId: string, write: number, limits: DeliveryLimits): StateChange {
     const changes = new Changes(write, limits);
     for (const span of this.#spans.all()) {
@@ -177,7 +186,7 @@ export class RecordsInFlight {
     return changes;
   }
 
-  /** The write has ended: what it was about is so now, or is as it was before. */
+  /** Applies the write's pending changes if it succeeded, and drops them otherwise. */
   settled(write: number, isStored: boolean): void {
     for (const span of this.#spans.all()) {
       const { change } = span;
@@ -188,7 +197,10 @@ export class RecordsInFlight {
     this.#dropDone();
   }
 
-  /** Takes records from members whose locks have run out. That is so at once; it is stored for the delivery counts. */
+  /**
+   * Releases records whose locks have expired. This takes effect immediately. The result is persisted only to
+   * preserve the delivery counts.
+   */
   expire(nowMs: number, { deliveryCountLimit }: DeliveryLimits): StateChange {
     const stored: StoredBatch[] = [];
     const givenUp: GivenUp[] = [];
@@ -205,7 +217,7 @@ export class RecordsInFlight {
     return { stored, givenUp };
   }
 
-  /** The log has nothing below any more, whoever was at it. */
+  /** Advances the start offset to the log start offset, even past acquired records. */
   deletedBefore(offset: number): void {
     if (offset <= this.#start) return;
     this.#spans.removeBefore(offset);
@@ -213,7 +225,7 @@ export class RecordsInFlight {
     this.#dropDone();
   }
 
-  /** For tests and whoever looks into it. */
+  /** Formats the state for tests and debugging. */
   describe(): string {
     const spans = this.#spans.all().map((span) => {
       const by = span.state === 'acquired' ? ` by ${span.memberId}` : '';
@@ -224,9 +236,9 @@ export class RecordsInFlight {
     return [`from ${this.#start}`, ...spans].join(', ');
   }
 
-  /** Why the member may not say anything of these records. */
+  /** Returns an error if the member may not acknowledge these records. */
   #problemOf(memberId: string, { firstOffset, lastOffset }: AcknowledgedBatch): Refusal | undefined {
-    // Done, or deleted, while the member was at it.
+    // The records were completed or deleted while the member was processing them.
     if (lastOffset < this.#start) return undefined;
     if (lastOffset >= this.endOffset)
       return {
@@ -252,20 +264,23 @@ export class RecordsInFlight {
     }));
   }
 
-  /** The offset up to which there are so many available records, from this one on, with those that nobody had so far. */
+  /** Returns the last offset needed to cover `records` available or new records, starting at `offset`. */
   #lastWithin(offset: number, records: number): number {
     const begun = this.#spans.within(offset, Infinity).filter(isAvailable);
     return this.endOffset + records - 1 - begun.reduce((sum, span) => sum + lengthOf(span), 0);
   }
 
-  /** Records up to this one, which nobody had so far. */
+  /** Starts tracking new records, up to `lastOffset`, as available. */
   #begin(lastOffset: number): void {
     const firstOffset = this.endOffset;
     if (lastOffset >= firstOffset)
       this.#spans.add({ ...available(0), firstDeliverySize: 0, firstOffset, lastOffset });
   }
 
-  /** There is nothing for members here. What is acquired stays so: its member will say the same. */
+  /**
+   * Marks available records that cannot be delivered as done. Acquired ones are left for their member to
+   * acknowledge.
+   */
   #skip(firstOffset: number, lastOffset: number): void {
     if (lastOffset < firstOffset) return;
     this.#begin(lastOffset);
@@ -276,7 +291,7 @@ export class RecordsInFlight {
 
   #dropDone(): void {
     const { first } = this.#spans;
-    // Alike ones are joined, so there is no second.
+    // Adjacent done spans are merged, so there is at most one to drop.
     if (first?.state !== 'done') return;
     this.#spans.removeFirst();
     this.#start = first.lastOffset + 1;

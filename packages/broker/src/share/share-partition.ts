@@ -1,14 +1,19 @@
-// A partition as one share group reads it, at the leader of the partition: who works on which records, stored as it changes, and who waits for some.
+// One share group's view of a partition, held by the partition leader. Tracks acquired records, persists
+// state changes and wakes waiting fetches.
 //
-//   fetch --> nextOffset --> log --> acquire                               at once: nobody has to know of it after a crash
-//   acknowledge, release, lock ran out --> RecordsInFlight --> write       one write at a time; what comes meanwhile goes with the next
-//                                                 ^             |
-//                                                 +-- settled --+--> members are answered, those that wait look again
+//   fetch --> nextOffset --> read the log --> acquire            not persisted
+//   acknowledge, release, lock expiry --> InFlightRecords --> write to the share coordinator
+//                                               ^                  |
+//                                               +-- completeWrite -+--> respond, wake fetches
 //
-// Must stay true:
-//   - a member is told that its acknowledgement counts only once that is stored;
-//   - where another leads the partition now, or the group began anew, nothing is stored any more: `over` is set, and whoever asks reads the state again;
-//   - of those that wait one is woken at a time, who wakes the next when he is done: a thousand workers do not run for one record.
+// One write is in flight at a time. Changes made meanwhile go into the next write.
+//
+// Invariants:
+// - An acknowledgement succeeds only after it is persisted.
+// - After a leader change or an offset reset, nothing more is written. `closed` becomes true and the next
+//   request reloads the state.
+// - One waiting fetch is woken at a time, and it wakes the next when it is done. This avoids a thundering
+//   herd.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock } from '@moldau/runtime';
 import { EarliestTimer } from '../coordinator/earliest-timer.ts';
@@ -38,10 +43,10 @@ export interface SharePartitionOptions {
   readonly leaderEpoch: number;
   readonly clock: Clock;
   readonly store: ShareStateStore;
-  /** The group's settings of now. */
+  /** Returns the group's current config. */
   config(): ShareGroupConfig;
   readonly deadLetters: Pick<DeadLetters, 'write'>;
-  /** Records were delivered as often as may be, and nobody has accepted them. */
+  /** Called when records reach the delivery count limit without being accepted. */
   readonly onExhausted: (id: SharePartitionId, ranges: readonly OffsetRange[]) => void;
 }
 
@@ -51,7 +56,7 @@ interface Write {
   readonly done: ((error: ErrorCode) => void)[];
 }
 
-/** Nobody else says this of a write: the state is another's now. */
+/** Write errors that mean that this instance is fenced or its state was deleted. */
 const OVER: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.FENCED_LEADER_EPOCH,
   ErrorCode.FENCED_STATE_EPOCH,
@@ -67,11 +72,11 @@ export class SharePartition implements PartitionWaiter {
   readonly #state: RecordsInFlight;
   readonly #waiters = new Set<PartitionWaiter>();
   readonly #expiry: EarliestTimer;
-  /** The number of the write that is next to begin. */
+  /** The ID of the next write. */
   #nextWrite = 1;
   #pending = emptyWrite();
   #writing = false;
-  /** Resolves when nothing is to be written any more. */
+  /** Resolves when all queued writes have completed. */
   #writes: Promise<void> = Promise.resolve();
   #over = false;
 
@@ -85,27 +90,30 @@ export class SharePartition implements PartitionWaiter {
     this.partition.addWaiter(this);
   }
 
-  /** Another leads the partition, the group began anew, or nobody of the group is here: the state has to be read again. */
+  /**
+   * True after a leader change, an offset reset or the end of the group's last session. The state must be
+   * reloaded.
+   */
   get over(): boolean {
     return this.#over || this.partition.closed;
   }
 
-  /** For tests and whoever looks into it. */
+  /** For tests and debugging. */
   get state(): RecordsInFlight {
     return this.#state;
   }
 
-  /** Whether records of transactions count only once those are committed. */
+  /** Whether the group uses the read_committed isolation level. */
   get readsCommitted(): boolean {
     return this.#options.config().readCommitted;
   }
 
-  /** Records below may be delivered. */
+  /** Only records before this offset can be delivered. */
   get deliveredTo(): number {
     return this.readsCommitted ? this.partition.lastStableOffset : this.partition.highWatermark;
   }
 
-  /** From where the next records for a member are to be read; undefined: there is nothing for anybody now. */
+  /** The offset to fetch from, or undefined if no record can be delivered now. */
   get nextOffset(): number | undefined {
     if (this.over) return undefined;
     this.#state.deletedBefore(this.partition.logStartOffset);
@@ -129,7 +137,7 @@ export class SharePartition implements PartitionWaiter {
     return acquired;
   }
 
-  /** Undefined, once that is stored: it counts. */
+  /** Resolves with undefined once the acknowledgement is persisted, or with an error. */
   async acknowledge(memberId: string, batches: readonly AcknowledgedBatch[]): Promise<Refusal | undefined> {
     if (this.over)
       return { error: ErrorCode.NOT_LEADER_OR_FOLLOWER, message: 'The share partition is not led here.' };
@@ -148,17 +156,20 @@ export class SharePartition implements PartitionWaiter {
       : { error: toldError(error), message: 'It could not be stored.' };
   }
 
-  /** The member is gone: others get what it has. */
+  /** Releases the records of a member that has left. */
   async release(memberId: string): Promise<void> {
     if (!this.over) await this.#store(this.#state.release(memberId, this.#nextWrite, this.#limits));
   }
 
-  /** Everything that was to be stored is, or cannot be: what is read of the state then is all of it. */
+  /** Resolves when all queued writes have succeeded or failed, so that the stored state can be reloaded. */
   settled(): Promise<void> {
     return this.#writes;
   }
 
-  /** Stores where the group begins: otherwise it would begin elsewhere after a restart, and leave out what came meanwhile. */
+  /**
+   * Persists the initial start offset. Otherwise a restart would recompute it and skip the records produced
+   * meanwhile.
+   */
   async storeStart(): Promise<ErrorCode> {
     return this.#store({ stored: [], givenUp: [] }, true);
   }
@@ -171,7 +182,7 @@ export class SharePartition implements PartitionWaiter {
     this.#waiters.delete(waiter);
   }
 
-  /** There may be something for somebody who waits. */
+  /** Wakes one waiting fetch if records are available, or all of them if the partition is closed. */
   wake(): void {
     if (this.over) {
       for (const waiter of this.#waiters) waiter.wake();
@@ -179,7 +190,7 @@ export class SharePartition implements PartitionWaiter {
     }
     const [first] = this.#waiters;
     if (first === undefined || this.nextOffset === undefined) return;
-    // The next time it is another's turn.
+    // Rotate the waiters for round-robin fairness.
     this.#waiters.delete(first);
     this.#waiters.add(first);
     first.wake();
@@ -219,12 +230,14 @@ export class SharePartition implements PartitionWaiter {
       const { stored, givenUp, done } = this.#pending;
       const write = this.#nextWrite++;
       this.#pending = emptyWrite();
-      // As it is now: what is given up meanwhile goes with the next write, behind letters of its own.
+      // Capture the state before awaiting. Records archived meanwhile belong to the next write, after their
+      // own dead letters.
       const state = {
         leaderEpoch: this.leaderEpoch,
         stateEpoch: this.#stateEpoch,
         startOffset: this.#state.startOffset,
-        // Only storeStart() writes no batches. -1 tells DescribeShareGroupOffsets that nothing was consumed.
+        // Only storeStart() writes no batches. For DescribeShareGroupOffsets, -1 means that nothing was
+        // consumed.
         deliveryCompleteCount: stored.length === 0 ? -1 : this.#state.doneCount,
         stateBatches: stored,
       };
@@ -242,7 +255,7 @@ export class SharePartition implements PartitionWaiter {
 
 const emptyWrite = (): Write => ({ stored: [], givenUp: [], done: [] });
 
-/** What a member is told when the coordinator said this. */
+/** Translates a share coordinator error to the error that the member receives. */
 export function toldError(error: ErrorCode): ErrorCode {
   return error === ErrorCode.FENCED_LEADER_EPOCH ? ErrorCode.NOT_LEADER_OR_FOLLOWER : error;
 }

@@ -1,5 +1,8 @@
-// All partitions that share groups read at this broker. Each is read from the share coordinator when a member first asks for it, and given up when the last
-// session of its group ends here: what it holds is stored, and an administrator may move the group meanwhile.
+// Manages the share partitions that this broker leads.
+//
+// A share partition is loaded from the share coordinator on first use. It is closed when its group's last
+// session on this broker ends. Its state is persisted, and an administrator may reset the group's offsets
+// while it is closed.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock } from '@moldau/runtime';
 import { shareKey, type SharePartitionId } from '../coordinator/share/share-records.ts';
@@ -22,7 +25,7 @@ export interface SharePartitionsOptions {
   readonly decompression: Decompression;
 }
 
-/** The partition that this broker leads, and since which epoch. */
+/** A partition that this broker leads, and its leader epoch. */
 export interface LedShare {
   readonly partition: Partition;
   readonly leaderEpoch: number;
@@ -34,7 +37,7 @@ export class SharePartitions {
   readonly #options: SharePartitionsOptions;
   readonly #open = new Map<string, SharePartition>();
   readonly #opening = new Map<string, Promise<SharePartition | ErrorCode>>();
-  /** Given up while something of them was being written. */
+  /** Closed partitions that still have writes in flight. */
   readonly #closing = new Map<string, Promise<void>>();
   readonly #groups = new Map<string, Set<string>>();
   #closed = false;
@@ -47,13 +50,13 @@ export class SharePartitions {
     return this.#open.size;
   }
 
-  /** The one that is open; undefined: nobody has anything of it. */
+  /** Returns the share partition if it is open. */
   find(id: SharePartitionId): SharePartition | undefined {
     const found = this.#open.get(shareKey(id));
     return found?.over === true ? undefined : found;
   }
 
-  /** Opens it if need be. An error code: why it cannot be. */
+  /** Returns the share partition, loading it if necessary. Resolves with an error code if loading fails. */
   get(id: SharePartitionId, led: LedShare): SharePartition | Promise<SharePartition | ErrorCode> {
     const key = shareKey(id);
     const open = this.#open.get(key);
@@ -69,7 +72,7 @@ export class SharePartitions {
     return opening;
   }
 
-  /** No member of the group is here any more. */
+  /** Closes the partitions of a group that has no more sessions on this broker. */
   closeGroup(groupId: string): void {
     for (const key of this.#groups.get(groupId) ?? []) this.#drop(groupId, key);
   }
@@ -99,7 +102,7 @@ export class SharePartitions {
     { partition, leaderEpoch }: LedShare,
   ): Promise<SharePartition | ErrorCode> {
     const { clock, store, configOf, deadLetters, onExhausted } = this.#options;
-    // What was accepted a moment ago may be under way still.
+    // Wait for the previous instance's in-flight writes.
     await this.#closing.get(shareKey(id));
     const state = await store.read(id, leaderEpoch);
     if (state.errorCode !== ErrorCode.NONE) return toldError(state.errorCode);
@@ -125,7 +128,7 @@ export class SharePartitions {
     return opened;
   }
 
-  /** Where a group begins that has no place yet. */
+  /** Resolves `share.auto.offset.reset` for a group that has no start offset yet. */
   async #startOf(
     partition: Partition,
     { autoOffsetReset, readCommitted }: ShareGroupConfig,
@@ -140,7 +143,7 @@ export class SharePartitions {
       ...this.#options,
       owner: this,
     });
-    // Nothing is as new as that.
+    // A negative offset means that no record is that recent.
     return offset < 0 ? partition.highWatermark : offset;
   }
 }

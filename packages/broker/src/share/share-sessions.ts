@@ -1,10 +1,13 @@
-// Share sessions (KIP-932): which partitions a member reads at this broker, so that its requests name only what changes. Kafka's clients have one a broker.
+// Share sessions (KIP-932) cache the partitions that a member fetches from this broker, so that requests
+// carry only changes.
 //
-//   epoch 0 --> new --> 1, 2, ... each request the next one --> epoch -1, or the end of the connection: closed, what the member has goes to others
+// Epoch 0 creates a session, and each later request increments the epoch. Epoch -1 or a disconnect closes the
+// session and releases the member's records.
 //
-// Must stay true: a member has one session here; a session never outlives its connection; there are never more than `maxSessions`, nor more partitions in all of
-// them than `maxPartitions`. When either limit is reached, the client that holds the most loses a session
-// (fairness/fair-pool.ts).
+// Invariants:
+// - A member has at most one session on this broker, and a session never outlives its connection.
+// - There are at most `maxSessions` sessions with `maxPartitions` partitions in total. At either limit, the
+//   client that holds the most loses a session (fairness/fair-pool.ts).
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { FairPool, holderOf, type HolderPath, type PoolClient } from '../fairness/fair-pool.ts';
 
@@ -24,20 +27,20 @@ export interface SessionConnection extends PoolClient {
 export interface ShareSessionLimits {
   /** `group.share.max.share.sessions` */
   readonly maxSessions: number;
-  /** In all sessions together. */
+  /** Total over all sessions. */
   readonly maxPartitions: number;
 }
 
 export class ShareSession {
   readonly groupId: string;
   readonly memberId: string;
-  /** By topic id and index, in the order in which they are read next. */
+  /** Keyed by topic ID and partition, in the order of the next fetch. */
   readonly partitions = new Map<string, SessionPartition>();
-  /** Of the next request. */
+  /** The epoch expected in the next request. */
   epoch = 1;
-  /** The member has closed it, or is gone. */
+  /** True once the member has closed the session or disconnected. */
   ended = false;
-  /** From then on: resolves when others can get what it had. */
+  /** Set when the session ends. Resolves once its records are released. */
   released: Promise<void> | undefined;
   /** The client that the session is charged to. */
   holder: HolderPath = [];
@@ -52,7 +55,7 @@ export class ShareSession {
     return this.partitions.has(keyOf(partition));
   }
 
-  /** It had its turn: others are first the next time. */
+  /** Moves the partition to the end of the fetch order. */
   rotate(partition: SessionPartition): void {
     const key = keyOf(partition);
     if (this.partitions.delete(key)) this.partitions.set(key, partition);
@@ -70,7 +73,7 @@ export class ShareSessions {
   /** Weighted by the number of partitions. */
   readonly #partitions = new FairPool<ShareSession>();
 
-  /** @param onEnd the member is gone, or has closed its session */
+  /** @param onEnd called when a member closes its session or disconnects */
   constructor(limits: ShareSessionLimits, onEnd: (session: ShareSession) => void) {
     this.#limits = limits;
     this.#onEnd = onEnd;
@@ -84,7 +87,7 @@ export class ShareSessions {
     return this.#sessions.has(groupId);
   }
 
-  /** A new one, in place of what the member had: what it has acquired stays with it. */
+  /** Creates a session and replaces the member's previous one. The member keeps its acquired records. */
   create(groupId: string, memberId: string, connection: SessionConnection): ShareSession | ErrorCode {
     const before = this.#sessions.get(groupId)?.get(memberId);
     if (before !== undefined) this.#remove(before);
@@ -100,7 +103,7 @@ export class ShareSessions {
     return session;
   }
 
-  /** The session of a request behind the first; the last one may have any epoch. */
+  /** Returns the session for a follow-up request and advances its epoch. FINAL_EPOCH is always accepted. */
   take(groupId: string, memberId: string, epoch: number): ShareSession | ErrorCode {
     const session = this.#sessions.get(groupId)?.get(memberId);
     if (session === undefined) return ErrorCode.SHARE_SESSION_NOT_FOUND;
@@ -110,10 +113,10 @@ export class ShareSessions {
     return session;
   }
 
-  /** False: there are too many in all sessions. */
+  /** Adds a partition to the session. Returns false if the total partition limit has been reached. */
   add(session: ShareSession, partition: SessionPartition): boolean {
     const key = keyOf(partition);
-    // One that has ended counts no more.
+    // An ended session no longer counts towards the limit.
     if (session.ended || session.partitions.has(key)) return true;
     if (this.#partitions.weight >= this.#limits.maxPartitions && !this.#makeRoomFor(session)) return false;
     session.partitions.set(key, partition);
@@ -125,14 +128,14 @@ export class ShareSessions {
     if (session.partitions.delete(keyOf(partition)) && !session.ended) this.#countPartitions(session);
   }
 
-  /** The member gives up what it has. */
+  /** Ends the session, which releases the member's records. */
   end(session: ShareSession): void {
     if (this.#sessions.get(session.groupId)?.get(session.memberId) !== session) return;
     this.#remove(session);
     this.#onEnd(session);
   }
 
-  /** A whole session is evicted for one partition, so holders of similar size need a wide margin. */
+  /** Evicting removes a whole session to gain one partition, so the victim must be much larger. */
   #makeRoomFor(session: ShareSession): boolean {
     const exceeds = (other: number, own: number): boolean => other > 2 * (own + 1);
     return this.#evict(this.#partitions.victimFor([...session.holder, session], exceeds));

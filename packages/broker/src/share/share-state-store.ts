@@ -1,6 +1,8 @@
-// Where the leader of a partition keeps what share groups do with its records: at the share coordinator, wherever that is.
+// The client that reads and writes share partition state at the share coordinator, on whichever broker that
+// runs.
 //
-// Must stay true: a write is asked for again while nobody knows whether it was taken; since it says what is so now, and not what changes, twice is as good as once.
+// Invariant: a write with an unknown outcome is retried. This is safe because writes carry absolute state and
+// are idempotent.
 import {
   deleteShareGroupStateRequest,
   deleteShareGroupStateResponse,
@@ -40,12 +42,12 @@ export interface StateToStore {
 export interface StateRead {
   readonly errorCode: ErrorCode;
   readonly stateEpoch: number;
-  /** -1: not known yet. */
+  /** -1 if not yet determined. */
   readonly startOffset: number;
   readonly stateBatches: readonly StoredBatch[];
 }
 
-/** Neither rejects: what cannot be reached in time is an error code. */
+/** The methods never reject. A timeout is returned as an error code. */
 export interface ShareStateStore {
   read(id: SharePartitionId, leaderEpoch: number): Promise<StateRead>;
   write(id: SharePartitionId, state: StateToStore): Promise<ErrorCode>;
@@ -53,12 +55,12 @@ export interface ShareStateStore {
 
 export interface PeerStateStoreOptions {
   readonly clock: Clock;
-  /** The broker that coordinates the key of a share partition; undefined: none does now. */
+  /** Returns the ID of the broker that coordinates the key, or undefined if there currently is none. */
   coordinatorOf(key: string): Promise<number | undefined>;
   readonly peers: Pick<Peers, 'ask'>;
 }
 
-/** All five requests are about partitions of topics, and are answered for each. */
+/** The shape that all five APIs share: per-partition requests and results. */
 type StateApi<Asked, Answer> = PeerApi<
   { groupId: string; topics: { topicId: Uint8Array; partitions: ({ partition: number } & Asked)[] }[] },
   { results: { topicId: Uint8Array; partitions: ({ errorCode: number } & Answer)[] }[] }
@@ -73,7 +75,7 @@ const SUMMARIZE = {
   response: readShareGroupStateSummaryResponse,
 };
 
-/** How often a coordinator that moves or loads is asked, and the pause before the second time; each next one is twice as long. */
+/** Retry policy while the coordinator is moving or loading. The backoff doubles with each attempt. */
 const ATTEMPTS = 7;
 const FIRST_PAUSE_MS = 50;
 
@@ -127,7 +129,7 @@ export class PeerStateStore implements ShareStateStore, Omit<ShareStates, 'endOf
     return (await this.#ask(api, id, asked))?.errorCode ?? UNKNOWN.errorCode;
   }
 
-  /** Undefined: no coordinator could be reached in time. */
+  /** Sends the request with retries. Returns undefined if no coordinator could be reached. */
   async #ask<Asked, Answer>(
     api: StateApi<Asked, Answer>,
     id: SharePartitionId,

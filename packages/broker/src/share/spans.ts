@@ -1,4 +1,5 @@
-// Neighbouring records in the same state of delivery, as one span; and the list of them, sorted, without holes and without two neighbours that are alike.
+// A span is a range of adjacent records with the same delivery state. A span list is sorted, has no gaps, and
+// merges equal neighbours.
 import type { OffsetRange } from './delivery.ts';
 
 export interface Span extends OffsetRange {
@@ -6,10 +7,10 @@ export interface Span extends OffsetRange {
   readonly deliveryCount: number;
   /** Size of the range in which these records were first delivered. Throttling is relative to it. */
   readonly firstDeliverySize: number;
-  /** Of an acquired one. */
+  /** Meaningful only while the span is acquired. */
   readonly memberId: string;
   readonly lockedUntilMs: number;
-  /** What it becomes once that is stored, and which write does so. */
+  /** The pending state change, and the write that persists it. */
   readonly change: SpanChange | undefined;
 }
 
@@ -22,7 +23,7 @@ export interface SpanChange {
 const IDLE = { memberId: '', lockedUntilMs: 0, change: undefined } as const;
 
 export const available = (deliveryCount: number) => ({ ...IDLE, state: 'available', deliveryCount }) as const;
-/** How often something was delivered is of no interest any more: so all that is done is alike. */
+/** Done spans drop their delivery count, so that adjacent ones always merge. */
 export const DONE = { ...IDLE, state: 'done', deliveryCount: 0, firstDeliverySize: 0 } as const;
 
 export const isAvailable = ({ state, change }: Span): boolean =>
@@ -45,7 +46,7 @@ export class Spans {
     return this.#spans.at(-1);
   }
 
-  /** As they are now: changes meanwhile are not seen. */
+  /** Returns a snapshot, so the list can be modified during iteration. */
   all(): readonly Span[] {
     return [...this.#spans];
   }
@@ -54,14 +55,14 @@ export class Spans {
     return this.#spans.find(matches);
   }
 
-  /** Records in spans that match. */
+  /** Counts the records in matching spans. */
   count(matches: (span: Span) => boolean): number {
     let count = 0;
     for (const span of this.#spans) if (matches(span)) count += lengthOf(span);
     return count;
   }
 
-  /** Adds what comes right behind the last. */
+  /** Appends a span that directly follows the last one. */
   add(span: Span): void {
     join(this.#spans, span);
   }
@@ -74,7 +75,7 @@ export class Spans {
     this.#spans = this.within(offset, Infinity);
   }
 
-  /** Parts of spans that lie in the range. */
+  /** Returns the spans that overlap the range, trimmed to it. */
   within(firstOffset: number, lastOffset: number): Span[] {
     const found: Span[] = [];
     for (let at = this.#indexOf(firstOffset); at < this.#spans.length; at++) {
@@ -85,7 +86,7 @@ export class Spans {
     return found;
   }
 
-  /** Changes the records of the range. */
+  /** Applies `change` to the records in the range, splitting and merging spans as needed. */
   update({ firstOffset, lastOffset }: OffsetRange, change: (span: Span) => Span): void {
     const from = Math.max(0, this.#indexOf(firstOffset) - 1);
     const changed: Span[] = [];
@@ -101,7 +102,7 @@ export class Spans {
     this.#spans.splice(from, at - from, ...changed);
   }
 
-  /** Of the span that holds the offset, or else of the first one behind it. */
+  /** Returns the index of the span that contains the offset, or of the first span after it. */
   #indexOf(offset: number): number {
     let low = 0;
     let high = this.#spans.length;

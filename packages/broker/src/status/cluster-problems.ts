@@ -28,9 +28,9 @@ export function statusProblems({
 }
 
 /**
- * Has every live process check its write and read paths (log/cluster/storage-health.ts).
+ * Asks every live process to check its write and read paths.
  *
- * @throws DatabaseError (rejects) only for errors that are not a finding about the cluster
+ * @throws DatabaseError only for errors that are not a finding about the cluster
  */
 export async function probeProblems(database: Database, clock: Clock): Promise<string[]> {
   try {

@@ -56,7 +56,7 @@ describe('the status of a cluster', { skip: real.missing }, () => {
     await logs.close();
 
     let status = await clusterStatus(database, runtime);
-    // It is told with the next renewal of the lease.
+    // The process reports its progress with its next lease renewal.
     while (status?.processes[0]?.behind !== 0) status = await clusterStatus(database, runtime);
     assert.deepEqual(status.brokers, [
       { id: 0, address: 'here:9092', rack: 'a', leads: 0 },

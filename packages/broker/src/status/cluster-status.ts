@@ -1,10 +1,7 @@
-// `moldau cluster status`: what PostgreSQL knows of a cluster, read past its brokers, since they may be what is wrong.
+// `moldau cluster status` reports a cluster's processes, leases, leadership and storage use. It reads
+// PostgreSQL directly, because the brokers may be the problem.
 //
-//   sessions, metadata   who takes part, whose lease has how long to go, how far each follows the metadata, who leads how much, and what of it is not open
-//   partitions, batches, objects   how much is kept, and in how many rows and objects
-//   PostgreSQL's own counters      how many objects were ever written
-//
-// Must stay true: nothing is written, and nothing waits for a lock.
+// Invariants: nothing is written, and no statement waits for a lock.
 import type { Clock, Random } from '@moldau/runtime';
 import type { Database, Statement } from '../database/database.ts';
 import type { MetadataImage } from '../image/image.ts';
@@ -17,13 +14,18 @@ export interface ProcessStatus {
   readonly host: string;
   readonly program: string;
   readonly brokerIds: readonly number[];
-  /** Until others take over, unless it is renewed; negative: it has ended. */
+  /** The time until the lease expires. Negative if it has expired. */
   readonly leaseMs: number;
-  /** Changes of the metadata that it had not seen when it renewed its lease; null: it has not yet. */
+  /**
+   * How many metadata versions the process lagged at its last lease renewal. Null if it has not reported yet.
+   */
   readonly behind: number | null;
-  /** Partitions that it led then and had not open: they were being taken over, or cannot be; null: it does not tell. */
+  /**
+   * The partitions that it led but had not opened at that renewal, because a failover was in progress or
+   * failing. Null if it does not report this.
+   */
   readonly unopened: number | null;
-  /** A few of those. */
+  /** A sample of those partitions. */
   readonly unopenedNames: readonly string[];
 }
 
@@ -31,19 +33,19 @@ export interface BrokerStatus {
   readonly id: number;
   readonly address: string;
   readonly rack: string | null;
-  /** Partitions. */
+  /** The number of partitions that it leads. */
   readonly leads: number;
 }
 
 export interface ClusterStatus {
   readonly clusterId: string;
-  /** How many changes the metadata have had. */
+  /** The number of metadata changes so far. */
   readonly metadataVersion: number;
   readonly processes: readonly ProcessStatus[];
   readonly brokers: readonly BrokerStatus[];
   readonly topics: number;
   readonly partitions: number;
-  /** Partitions that nobody leads. */
+  /** The number of partitions without a leader. */
   readonly leaderless: number;
   readonly storage: StorageStatus;
   /** False if commits wait for no standby, so that a failover can lose acknowledged records. */
@@ -53,20 +55,20 @@ export interface ClusterStatus {
 }
 
 export interface StorageStatus {
-  /** Of record batches, wherever they lie. */
+  /** Total size of all record batches. */
   readonly bytes: number;
-  /** Those of them that lie in PostgreSQL. */
+  /** The part of `bytes` that is stored in PostgreSQL. */
   readonly inlineBytes: number;
-  /** Rows that say where batches lie. */
+  /** The number of batch and journal rows. */
   readonly rows: number;
   readonly objects: number;
-  /** Objects that nobody needs any more, and that are deleted after the grace period. */
+  /** Unreferenced objects, which are deleted after the grace period. */
   readonly endedObjects: number;
-  /** The whole database with its indexes. */
+  /** The size of the whole database, including indexes. */
   readonly databaseBytes: number;
-  /** Since PostgreSQL counts, about: each was one request to the object store. */
+  /** The approximate number of PUT requests since PostgreSQL's statistics were reset. */
   readonly objectsWritten: number;
-  /** When it began to, in ms since 1970; null: with the database. */
+  /** When the statistics were reset, in ms since the Unix epoch. Null if never. */
   readonly countedSinceMs: number | null;
 }
 
@@ -114,13 +116,19 @@ const STORAGE: Statement = {
   limitMs: 60_000,
 };
 
-/** Whether the database has the tables of a cluster. @throws DatabaseError (rejects) */
+/**
+ * Returns true if the database has a cluster's tables.
+ * @throws DatabaseError
+ */
 export async function hasCluster(database: Database): Promise<boolean> {
   const [found] = await database.query<{ there: boolean }>(IS_THERE);
   return found?.there === true;
 }
 
-/** Undefined: there is no cluster in the database. @throws DatabaseError, MetadataError (rejects) */
+/**
+ * Returns undefined if the database has no cluster.
+ * @throws DatabaseError or MetadataError
+ */
 export async function clusterStatus(
   database: Database,
   runtime: { readonly clock: Clock; readonly random: Random },
@@ -142,7 +150,7 @@ type Durability = Pick<ClusterStatus, 'synchronousStandby' | 'blocked'>;
 
 async function durabilityOf(database: Database): Promise<Durability> {
   const [server] = await database.query<{ synchronousStandby: boolean; hasOwnership: boolean }>(DURABILITY);
-  // The tables may be older than this program.
+  // An older schema has no ownership table.
   const [row] = server!.hasOwnership ? await database.query<{ blocked: BlockReason | null }>(BLOCKED) : [];
   const reason = row?.blocked ?? null;
   return {

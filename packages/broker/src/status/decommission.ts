@@ -1,7 +1,7 @@
-// `moldau cluster decommission`: removes a stopped broker from the cluster for good.
+// `moldau cluster decommission` permanently removes a stopped broker from the cluster.
 //
-// Brokers hold no data, so there is nothing to drain. Running brokers replace the broker in replica lists, its
-// dynamic configs are deleted, and its id becomes free.
+// Brokers hold no data, so there is nothing to drain. Running brokers replace it in replica lists, its
+// dynamic configs are deleted, and its ID becomes free.
 //
 // Invariants: everything changes in one transaction, and only while no process has a session with the id. The
 // replication factor is reduced only on request.

@@ -1,21 +1,27 @@
-// Who did what, and who was refused, as lines of their own in the log, all of one form (docs/security.md#audit):
+// Writes audit entries to the broker log, in a fixed format (see docs/operations/security.md#audit-logging):
 //
-//   {"level":"info","time":"…","audit":"topic.create","user":"alice","from":"10.0.0.7","what":"orders","msg":"audit"}
-//   {"level":"info","time":"…","audit":"refused","user":"bob","from":"10.0.0.9","what":"topic orders","operation":"write","times":41,"msg":"audit"}
+//   {"audit":"topic.create","user":"alice","from":"10.0.0.7","what":"orders",...}
+//   {"audit":"denied","user":"bob","from":"10.0.0.9","what":"topic
+//   orders","operation":"write","times":41,...}
 //
-// Must stay true: names only, no values: what is secret is never handed to this; what happens a thousand times a second makes one line a minute.
+// Invariants:
+// - Callers pass only names, never config values or secrets.
+// - A repeated event produces at most one line per minute.
 import type { Clock } from '@moldau/runtime';
 import { FairPool } from '../fairness/fair-pool.ts';
 import type { Logger } from './logger.ts';
 
 const PERIOD_MS = 60_000;
-/** Different things that are counted at a time. Beyond them only their number is told. */
+/**
+ * The number of distinct rate-limited events that are tracked. Further events are only counted, in the
+ * `others` field.
+ */
 export const MAX_COUNTED = 1000;
-/** Things that one request names, and names of things: a request may have thousands, and long ones. */
+/** Limits on the entries per request and on the length of a name. */
 const MAX_NAMED = 100;
 const MAX_NAME = 300;
 
-/** Who it was. */
+/** The client that performed an action. */
 export interface Actor {
   readonly principal: string;
   readonly clientHost: string;
@@ -24,7 +30,7 @@ export interface Actor {
 export class Audit {
   readonly #logger: Logger;
   readonly #clock: Pick<Clock, 'monotonic'>;
-  /** How often each has happened since its line. */
+  /** Occurrences of each event since it was last logged. */
   readonly #counted = new Map<string, { readonly sinceMs: number; times: number }>();
   /** Keeps a client that is denied on many resources from hiding the denials of other clients. */
   readonly #pool = new FairPool<string>();
@@ -35,18 +41,22 @@ export class Audit {
     this.#clock = clock;
   }
 
-  /** @param action what kind of thing, and what became of it: `topic.create` */
+  /**
+   * Logs a successful action, with one line per resource in `what`.
+   *
+   * @param action for example `topic.create`
+   */
   done(actor: Actor, action: string, what: readonly string[]): void {
     for (const name of what.slice(0, MAX_NAMED)) this.#write(actor, action, { what: shortened(name) });
     if (what.length > MAX_NAMED) this.#write(actor, action, { more: what.length - MAX_NAMED });
   }
 
-  /** @param operation on which `what` */
+  /** Logs that an ACL check denied `operation` on the resource `what`. Rate-limited. */
   refused(actor: Actor, operation: string, what: string): void {
     this.#count(actor, 'refused', { operation }, what);
   }
 
-  /** The same as `done` for what a client may do all the time. */
+  /** Like `record`, but rate-limited. For actions that clients may perform constantly. */
   doneOften(actor: Actor, action: string, what: readonly string[]): void {
     for (const name of what.slice(0, MAX_NAMED)) this.#count(actor, action, {}, name);
   }
@@ -77,7 +87,7 @@ export class Audit {
   #hasRoom({ principal, clientHost }: Actor, nowMs: number): boolean {
     if (this.#counted.size < MAX_COUNTED) return true;
     for (const [key, { sinceMs }] of this.#counted) {
-      // They are in the order in which they came.
+      // The map is in insertion order.
       if (nowMs - sinceMs < PERIOD_MS) break;
       this.#counted.delete(key);
       this.#pool.delete(key);

@@ -1,20 +1,25 @@
-// Structured logs, one JSON object a line on stderr (or a line for people on a terminal), by pino. Quiet by default: one line at start, one at stop, warnings that help.
+// Structured logging with pino: one JSON object per line on stderr, or human-readable lines on a terminal.
 import type { Clock } from '@moldau/runtime';
 import { pino, type Logger as PinoLogger, type SerializedError } from 'pino';
 import type { LogLevel } from './log-level.ts';
 import { withoutRepeats } from './repeated-lines.ts';
 import { terminalLine } from './terminal-format.ts';
 
-/** `logger.warn({ topic, partition, err }, 'what happened and what to do')` */
+/**
+ * Use a constant message and put variables into fields: `logger.warn({ event: 'area.what_failed', topic, err
+ * }, 'what failed')`.
+ */
 export type Logger = PinoLogger;
 
 /**
- * A logger that writes to stderr, synchronously: what is said just before the end is not lost, and stdout belongs to the READY line.
- * @param terminal lines for a person instead of JSON
+ * Creates a logger that writes to stderr, because stdout is reserved for the READY line. Writes are
+ * synchronous, so the last lines before an exit are not lost.
+ *
+ * @param terminal write human-readable lines instead of JSON
  */
 export function createLogger(level: LogLevel, terminal: boolean, clock: Pick<Clock, 'monotonic'>): Logger {
   const stderr = pino.destination({ dest: 2, sync: true });
-  // Nobody may read the log any more (a closed pipe, a full disk): that is no reason to stop.
+  // A closed pipe or a full disk must not stop the broker.
   stderr.on('error', () => {});
   const destination = terminal
     ? { write: (line: string): boolean => stderr.write(terminalLine(line)) }
@@ -32,7 +37,7 @@ export function createLogger(level: LogLevel, terminal: boolean, clock: Pick<Clo
   );
 }
 
-/** Pino puts the messages of the causes behind an error's own, which mostly says the same already. */
+/** Serializes an error without appending its cause's message if its own message already contains it. */
 export function withoutRepeatedCauses(error: Error): SerializedError {
   const written = pino.stdSerializers.err(error);
   const { cause } = error;
@@ -40,7 +45,7 @@ export function withoutRepeatedCauses(error: Error): SerializedError {
   return written;
 }
 
-/** Says nothing: for tests. */
+/** A logger that discards everything, for tests. */
 export function silentLogger(): Logger {
   return pino({ level: 'silent' });
 }

@@ -1,19 +1,23 @@
-// Leaves out of the log what it says again and again. Clients that are refused try again at once, hundreds of them thousands of times a minute, and
-// whoever reads at a damaged place asks for it twice a second: without a limit that fills the disk, and hides every other line.
+// Rate-limits repeated warnings and errors. Rejected clients retry immediately, often thousands of times a
+// minute. Without a limit, their log lines would fill the disk and hide everything else.
 //
-// Must stay true: the first lines of every message are written, and how many were left out is told, with the next line after the minute.
+// Invariants: the first 20 lines with each message are written per minute. The number of suppressed lines is
+// logged before the first line of the next minute.
 import type { Clock } from '@moldau/runtime';
 import type { LoggerOptions } from 'pino';
 
 const PERIOD_MS = 60_000;
 const LINES_A_PERIOD = 20;
-/** By pino's numbers. Below are lines that somebody has asked for, above is the end of the process. */
+/**
+ * Pino's level numbers. Lower levels are not limited because the operator enabled them, and fatal ends the
+ * process.
+ */
 const WARN = 40;
 const ERROR = 50;
 
 type LogMethod = NonNullable<NonNullable<LoggerOptions['hooks']>['logMethod']>;
 
-/** What pino calls in place of writing a line. */
+/** Returns a pino `logMethod` hook that suppresses repeated lines. */
 export function withoutRepeats(clock: Pick<Clock, 'monotonic'>): LogMethod {
   const lines = new Map<string, number>();
   let end = clock.monotonic() + PERIOD_MS;

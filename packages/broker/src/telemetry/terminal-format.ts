@@ -1,11 +1,11 @@
-// Log lines for a person at a terminal: the time, the level, what happened, then the details as key=value.
+// Formats log lines for a terminal: time, level, message, then the fields as key=value.
 //
-//   11:20:01 WARN  a connection was refused: too many  remote=127.0.0.1:5123 limit=max.connections=10
+//   11:20:01 WARN  connection rejected  remote=127.0.0.1:5123 limit=max.connections=10
 
 const HIDDEN: ReadonlySet<string> = new Set(['level', 'time', 'msg']);
 const LEVEL_WIDTH = 5;
 
-/** One line as pino writes it (JSON) in the form above; what is not such a line is left as it is. */
+/** Formats one JSON line from pino. Returns other input unchanged. */
 export function terminalLine(json: string): string {
   let entry: Record<string, unknown>;
   try {

@@ -1,4 +1,3 @@
-// Access rules for tests.
 import {
   AclOperation,
   PatternType,
@@ -7,7 +6,9 @@ import {
   type AclBinding,
 } from '../image/acl-binding.ts';
 
-/** `User:alice` may read the topic `orders` from anywhere, but for what `fields` say. */
+/**
+ * Returns an ACL that allows `User:alice` to read the topic `orders` from any host, with `fields` overridden.
+ */
 export function aclOf(fields: Partial<AclBinding> = {}): AclBinding {
   return {
     resourceType: ResourceType.TOPIC,

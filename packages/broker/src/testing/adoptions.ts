@@ -1,4 +1,4 @@
-// Adoptions over a simulated disk, for tests: run one, see that it only read its source, look at what a start would find.
+// Test helpers that run `adopt` on a simulated disk and inspect the resulting data directory.
 import assert from 'node:assert/strict';
 import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
 import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
@@ -33,7 +33,7 @@ export function optionsFor(disk: Disk, changes: Partial<AdoptOptions> = {}): Ado
   };
 }
 
-/** Adopts, and sees that the source is untouched whatever comes of it. */
+/** Runs `adopt` and asserts that the source is unchanged, whether or not it succeeds. */
 export async function run(disk: Disk, changes: Partial<AdoptOptions> = {}): Promise<AdoptReport> {
   const before = await contentBelow(disk, '/kafka');
   try {
@@ -64,7 +64,7 @@ export async function imageOf(disk: Disk): Promise<MetadataImage> {
   return store.image;
 }
 
-/** What a start finds in a partition. */
+/** Opens a partition of the adopted directory as a broker would at startup. */
 export async function withLog<T>(
   disk: Disk,
   topic: string,
@@ -90,7 +90,7 @@ export async function withLog<T>(
   return scheduler.run(opened());
 }
 
-/** The offsets of the batches that a reader gets, as `base-last`. */
+/** Returns the offset range of each readable batch, as `base-last`. */
 export async function batchesOf(disk: Disk, topic: string, partition = 0): Promise<string[]> {
   return withLog(disk, topic, partition, (log) => readAll(log));
 }

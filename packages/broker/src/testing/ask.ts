@@ -1,12 +1,12 @@
-// A request from the fields that matter (the rest takes the schema's defaults), and its answer.
+// Sends a request that is built from only the relevant fields. All other fields get their schema defaults.
 import type { Codec } from '@moldau/protocol';
 import type { SimulatedClient } from './simulated-client.ts';
 import { wholeMessage } from './whole-message.ts';
 
-/** Whoever sends a request and gets its answer. */
+/** Anything that can send a request. */
 export type Asker = Pick<SimulatedClient, 'request'>;
 
-/** The fields of a message that matter, at any depth. */
+/** A deeply partial message. */
 export type Fields<T> = T extends Uint8Array | string | number | boolean | null
   ? T
   : T extends readonly (infer E)[]

@@ -1,14 +1,14 @@
-// Record batches as test producers send them.
+// Builds and reads record batches in tests.
 import assert from 'node:assert/strict';
 import { batchBaseOffset, batchComputedCrc, batchCrc } from '@moldau/protocol/records/batch-header.ts';
 import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
 import { openBatch } from '@moldau/protocol/records/record-reader.ts';
 import { buildBatch, type BatchOptions } from '@moldau/protocol/records/record-writer.ts';
 
-/** A moment in the life of simulated worlds, which begin at 2026-01-01. */
+/** 2026-01-01T00:00:00Z, the start of simulated time. */
 export const SOME_TIME = 1_767_225_600_000;
 
-/** One batch of these values, without keys. */
+/** Builds a batch with these values. Keys are null unless `options.keys` is given. */
 export function batchOf(
   values: readonly string[],
   options: BatchOptions & { readonly timestamps?: readonly number[]; readonly keys?: readonly string[] } = {},
@@ -23,7 +23,7 @@ export function batchOf(
   });
 }
 
-/** A batch of an idempotent producer. */
+/** Builds a batch from an idempotent producer. */
 export function sequenced(
   values: readonly string[],
   producerId: number,
@@ -39,13 +39,13 @@ export interface ReadRecord {
   readonly timestamp: number;
 }
 
-/** What a fetch answered, whether it came as one piece or several. */
+/** Concatenates the `records` field of a fetch response. */
 export function inOnePiece(records: Uint8Array | readonly Uint8Array[] | null): Uint8Array {
   if (records === null) return new Uint8Array(0);
   return records instanceof Uint8Array ? records : Buffer.concat(records);
 }
 
-/** Every record of the whole batches in `records`. */
+/** Decodes all records of the complete batches in `records`. */
 export function recordsIn(records: Uint8Array | readonly Uint8Array[] | null): ReadRecord[] {
   const bytes = inOnePiece(records);
   const read: ReadRecord[] = [];

@@ -1,5 +1,4 @@
-// The requests that nearly every test makes, in one line each: one topic, one partition, one answer. Topics are named, not given by id; a test of
-// the request itself builds it in full.
+// One-line helpers for the most common requests. Each addresses one topic by name, and one partition.
 import { inOnePiece } from '@moldau/protocol/records/record-pieces.ts';
 import type { ErrorCode } from '@moldau/protocol';
 import {
@@ -58,11 +57,11 @@ import { recordsIn } from './batches.ts';
 import type { SimulatedBrokers } from './simulation/world.ts';
 import type { SimulatedClient } from './simulated-client.ts';
 
-/** The last versions in which topics are named. */
+/** The last versions that identify topics by name. */
 export const PRODUCE_BY_NAME = 12;
 export const FETCH_BY_NAME = 12;
 
-/** ListOffsets: where the log begins. */
+/** The ListOffsets timestamp for the log start offset. */
 const EARLIEST = -2;
 
 export async function createTopic(
@@ -92,7 +91,7 @@ export async function deleteTopic(client: SimulatedClient, name: string): Promis
   return answer.responses[0]!.errorCode as ErrorCode;
 }
 
-/** What the broker behind `client` says of a topic. Makes none. */
+/** Returns the topic's metadata without auto-creating it. */
 export async function describeTopic(client: SimulatedClient, name: string): Promise<MetadataResponseTopic> {
   const message = newMetadataRequest({
     topics: [newMetadataRequestTopic({ name })],
@@ -101,7 +100,7 @@ export async function describeTopic(client: SimulatedClient, name: string): Prom
   return (await client.request(metadataRequest, metadataResponse, message)).topics[0]!;
 }
 
-/** The number, counted from 0, of the broker that leads a partition. */
+/** Returns the zero-based index of the broker that leads the partition. */
 export async function leaderOf(
   cluster: SimulatedBrokers,
   client: SimulatedClient,
@@ -115,7 +114,7 @@ export async function leaderOf(
   );
 }
 
-/** A produce request for one partition. */
+/** Builds a Produce request for one partition. */
 export function produceTo(
   topic: string,
   partition: number,
@@ -166,7 +165,7 @@ export interface FetchOptions extends Partial<
   readonly lastFetchedEpoch?: number;
 }
 
-/** A full fetch of one partition, without a session: answered at once unless `maxWaitMs` says otherwise. */
+/** Builds a sessionless Fetch request for one partition. It does not wait unless `maxWaitMs` is set. */
 export function fetchOf(topic: string, fetchOffset: number, options: FetchOptions = {}): FetchRequest {
   const partition = newFetchPartition({
     partition: options.partition ?? 0,
@@ -204,7 +203,7 @@ export async function fetch(
   return answer.responses[0]!.partitions[0]!;
 }
 
-/** Every record of a partition, read by as many fetches as it takes, from its first offset on. */
+/** Reads all records of a partition, starting at its log start offset. */
 export async function readAll(
   client: SimulatedClient,
   topic: string,

@@ -1,7 +1,6 @@
-// Clients that push metrics, for tests.
 import type { ClientIdentity } from '../telemetry/client-metrics/subscription.ts';
 
-/** A client of which nothing is known but `id`. */
+/** Returns a client identity with only its IDs set. */
 export const clientNamed = (id: string): ClientIdentity => ({
   client_instance_id: id,
   client_id: id,

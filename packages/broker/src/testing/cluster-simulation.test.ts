@@ -3,7 +3,7 @@ import test from 'node:test';
 import { runClusterSimulation } from './cluster-simulation.ts';
 import { withoutSync } from './simulation/without-sync.ts';
 
-/** Others are tried by `npm run test:crash`. */
+/** `npm run test:crash` runs more seeds. */
 const SEEDS = 2;
 
 for (let seed = 1; seed <= SEEDS; seed++) {
@@ -18,7 +18,7 @@ for (let seed = 1; seed <= SEEDS; seed++) {
 }
 
 test('the same seed gives the same run', async () => {
-  // In seed 3 batches are recompressed that a real process would leave to another thread.
+  // Seed 3 recompresses batches that a real process would hand to a thread.
   assert.deepEqual(await runClusterSimulation(3), await runClusterSimulation(3));
 });
 

@@ -1,11 +1,16 @@
-// The whole broker under everything at once, from one seed: idempotent producers that retry, a consumer group whose members come and go, an
-// administrator who makes and deletes a topic, another who sets quotas and codecs, over a network that cuts and delays and a disk that loses power, fails and fills up.
+// A deterministic simulation of the whole broker under faults.
 //
-//   start -> work and faults -> faults end -> everything comes to rest -> one last power cut -> all is read back
+// The workload consists of idempotent producers, a consumer group whose members come and go, topic creation
+// and deletion, and config changes. The network drops and delays connections. The disk loses power, fails and
+// fills up.
 //
-// What must hold (simulation/*-history.ts check it as it goes on): every acknowledged record is there once, in order, at its offset; nothing
-// that was read vanishes; committed offsets never go back; what was created is there and what was deleted is not; after the faults every producer
-// gets through and the group comes to rest, with nothing left to read.
+//   start -> workload with faults -> faults stop -> system converges -> final power failure -> read back
+//
+// The run checks that:
+// - every acknowledged record is stored once, in order, at its offset;
+// - no record that was read disappears, and committed offsets never go backwards;
+// - created topics exist and deleted topics do not;
+// - after the faults, all producers succeed and the group stabilizes and consumes everything.
 import type { Disk } from '@moldau/runtime';
 import { createTopic, leaderOf, readAll } from './calls.ts';
 import { BrokerConnections } from './simulation/broker-connections.ts';
@@ -20,34 +25,34 @@ import { between, drive, violated, type SimulatedBrokers, type World } from './s
 import { CLIENT_HOST } from './simulated-cluster.ts';
 
 export interface ClusterSimulationOptions {
-  /** Puts something between broker and disk: to show that the run notices a broken promise. */
+  /** Wraps the disk, to verify that the simulation detects a broken guarantee. */
   readonly wrapDisk?: (disk: Disk) => Disk;
 }
 
 export interface ClusterSimulationResult {
   readonly seed: number;
-  /** What contradicts the promises, in words; empty when all held. */
+  /** A description of each violated guarantee. Empty if the run passed. */
   readonly violations: readonly string[];
   readonly brokers: number;
   readonly acknowledged: number;
   readonly commits: number;
   readonly rebalances: number;
   readonly churns: number;
-  /** Quotas and codecs that were set. */
+  /** The number of quota and codec changes. */
   readonly settingsChanges: number;
-  /** How often each fault came. */
+  /** The number of injected faults, by type. */
   readonly faults: Readonly<Record<string, number>>;
-  /** How much time passed in the simulated world, in ms. */
+  /** The simulated duration of the run. */
   readonly simulatedMs: number;
 }
 
 const MEMBERS = 3;
 const PRODUCERS = 2;
-/** How long everything may take to come to rest, in simulated ms. */
+/** The time allowed for convergence after the faults, in simulated ms. */
 const REST_LIMIT_MS = 60_000;
 export const SIMULATION_SETTINGS = ['group.min.session.timeout.ms=100', 'auto.create.topics.enable=false'];
 
-/** One run. Never rejects for what the broker does wrong: that is in `violations`. */
+/** Runs one simulation. Broker bugs are reported in `violations` and do not reject the promise. */
 export async function runClusterSimulation(
   seed: number,
   options: ClusterSimulationOptions = {},
@@ -56,7 +61,7 @@ export async function runClusterSimulation(
   return runSimulation(seed, embeddedEngine({ seed, brokers, settings: SIMULATION_SETTINGS, ...options }));
 }
 
-/** As `runClusterSimulation`, with brokers of any kind. */
+/** Like `runClusterSimulation`, for any storage engine. */
 export async function runSimulation(seed: number, engine: SimulatedEngine): Promise<ClusterSimulationResult> {
   const simulation = new ClusterSimulation(seed, engine);
   await simulation.run();
@@ -159,7 +164,7 @@ class ClusterSimulation {
     await this.#readBack();
   }
 
-  /** Each actor sits on a host of its own, so that it can be cut off alone. */
+  /** Each actor has its own host, so that it can be partitioned separately. */
   #connections(): BrokerConnections {
     const host = `host${this.#hosts.length}`;
     this.#hosts.push(host);
@@ -179,7 +184,7 @@ class ClusterSimulation {
     while (!this.#world.over && this.#unrest() !== undefined) await this.#cluster.sleep(100);
   }
 
-  /** Why there is no rest yet. */
+  /** Returns why the system has not converged, or undefined if it has. */
   #unrest(): string | undefined {
     const { group, partitions } = this.#world;
     const unrest = group.unrest(MEMBERS, [...partitions.keys()]);
@@ -194,7 +199,7 @@ class ClusterSimulation {
     return undefined;
   }
 
-  /** After one last power cut, from the first record to the last. */
+  /** Reads and verifies all records after a final power failure. */
   async #readBack(): Promise<void> {
     const cluster = this.#cluster;
     await this.#engine.restart();

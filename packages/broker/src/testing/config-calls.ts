@@ -1,4 +1,4 @@
-// Settings through the wire, one at a time, for tests.
+// Helpers that set and read a single config.
 import {
   describeConfigsRequest,
   describeConfigsResponse,
@@ -26,7 +26,7 @@ export const topicResource = (resourceName: string): ConfigResourceName => ({
   resourceName,
 });
 
-/** Sets (text) or removes (null) one setting. */
+/** Sets one config, or deletes it if `value` is null. */
 export async function setConfig(
   client: SimulatedClient,
   resource: ConfigResourceName,
@@ -40,7 +40,7 @@ export async function setConfig(
   return answer.responses[0]!.errorCode as ErrorCode;
 }
 
-/** The value of one setting with where it comes from (`ConfigSource`). */
+/** Returns a config's value and its `ConfigSource`. */
 export async function configOf(
   client: SimulatedClient,
   resource: ConfigResourceName,

@@ -1,6 +1,6 @@
-// Places that count how often they were taken and left.
 import { Places } from '../fairness/places.ts';
 
+/** A semaphore that counts its acquisitions and releases. */
 export class CountingPlaces extends Places {
   taken = 0;
   left = 0;

@@ -1,4 +1,4 @@
-// What a member of a classic group sends, in one line each.
+// One-line helpers for the classic group protocol.
 import { ErrorCode } from '@moldau/protocol';
 import {
   findCoordinatorRequest,
@@ -42,7 +42,7 @@ import {
 } from '@moldau/protocol/generated/sync-group.ts';
 import type { SimulatedClient } from './simulated-client.ts';
 
-/** The last versions in which topics are named. */
+/** The last OffsetCommit and OffsetFetch version that identifies topics by name. */
 const BY_NAME = 9;
 
 export interface Membership {
@@ -56,7 +56,7 @@ export async function findCoordinator(client: SimulatedClient, group: string): P
   return (await client.request(findCoordinatorRequest, findCoordinatorResponse, message)).coordinators[0]!;
 }
 
-/** The second half of a join: the first gets a member id. */
+/** Joins a group, repeating the request if the broker requires a member ID. */
 export async function joinGroup(
   client: SimulatedClient,
   groupId: string,
@@ -91,7 +91,7 @@ export async function syncGroup(
   return client.request(syncGroupRequest, syncGroupResponse, message);
 }
 
-/** Makes a group of one member, stable. The coordinator is asked for first, so that it exists. */
+/** Creates a stable group with one member. Calls FindCoordinator first, so that the offsets topic exists. */
 export async function joinAlone(client: SimulatedClient, groupId: string): Promise<Membership> {
   await findCoordinator(client, groupId);
   const joined = await joinGroup(client, groupId);
@@ -125,7 +125,7 @@ export async function commitOffset(
   return answer.topics[0]!.partitions[0]!.errorCode as ErrorCode;
 }
 
-/** The committed offset, -1 for none, or the error. */
+/** Returns the committed offset (-1 if there is none) and the error code. */
 export async function committedOffset(
   client: SimulatedClient,
   groupId: string,

@@ -1,4 +1,4 @@
-// For tests: the log directory of a Kafka node on a simulated disk, as a Kafka that stopped in order leaves it, and durable.
+// Builds a Kafka log directory on a simulated disk, as Kafka leaves it after a clean shutdown.
 import { uuidFromString } from '@moldau/protocol';
 import { newConfigRecord } from '@moldau/protocol/generated/metadata/config-record.ts';
 import { newPartitionRecord } from '@moldau/protocol/generated/metadata/partition-record.ts';
@@ -19,7 +19,9 @@ export interface KafkaTopicOptions {
   readonly replicas?: readonly number[];
 }
 
-/** A batch of `count` records from `baseOffset` on; keys are `k<offset>`, values `v<offset>`, timestamps 1000 + offset. */
+/**
+ * Builds a batch of `count` records with keys `k<offset>`, values `v<offset>` and timestamps 1000 + offset.
+ */
 export function batchAt(baseOffset: number, count: number, options: Partial<BatchOptions> = {}): Uint8Array {
   const records = Array.from({ length: count }, (_, i) => ({
     timestamp: 1000 + baseOffset + i,
@@ -42,7 +44,7 @@ export class KafkaFolder {
   readonly #ends = new Map<string, number>();
   readonly startOffsets = new Map<string, number>();
   readonly cleanedTo = new Map<string, number>();
-  /** Instead of what the segments say. */
+  /** Overrides the recovery points that are derived from the segments. */
   readonly recoveryPoints = new Map<string, number>();
 
   constructor(disk: Disk, path: string = KAFKA, nodeId = 1) {
@@ -56,12 +58,15 @@ export class KafkaFolder {
     this.#files.set(name, typeof content === 'string' ? Buffer.from(content) : content);
   }
 
-  /** A record of the controllers' log. */
+  /** Appends a record to the KRaft metadata log. */
   record(value: Uint8Array): void {
     this.#metadata.push(value);
   }
 
-  /** A topic, known to the controllers, with an empty folder for each partition unless `folders` says which. */
+  /**
+   * Adds a topic to the metadata log and creates empty partition directories: all of them, or those in
+   * `localPartitions`.
+   */
   topic(name: string, options: KafkaTopicOptions = {}, folders?: readonly number[]): void {
     const topicId = uuidFromString(topicIdOf(name));
     const replicas = [...(options.replicas ?? [this.#nodeId])];
@@ -87,7 +92,7 @@ export class KafkaFolder {
     this.file(`${name}/leader-epoch-checkpoint`, '0\n0\n');
   }
 
-  /** A .log file; its index files are there too, and full of nonsense: nobody may rely on them. */
+  /** Adds a .log file. Its index files contain garbage, so that nothing can rely on them. */
   segment(partition: string, baseOffset: number, batches: readonly Uint8Array[], endOffset?: number): void {
     const stem = `${partition}/${offsetName(baseOffset)}`;
     this.file(`${stem}.log`, Buffer.concat(batches));
@@ -100,7 +105,11 @@ export class KafkaFolder {
     this.record(writeMetadataRecord('ProducerIdsRecord', newProducerIdsRecord({ nextProducerId })));
   }
 
-  /** Writes all of it, durably. `clean`: Kafka stopped in order. */
+  /**
+   * Writes and syncs all files.
+   *
+   * @param clean whether to write the clean shutdown marker
+   */
   async write(clean = true): Promise<void> {
     if (clean) this.file('.kafka_cleanshutdown', '{"version":0}');
     this.file('log-start-offset-checkpoint', offsetsFile(this.startOffsets));
@@ -141,7 +150,7 @@ function offsetsFile(offsets: ReadonlyMap<string, number>): string {
   return `0\n${lines.length}\n${lines.join('')}`;
 }
 
-/** Every file below `path` with its content in hex: to see that nothing has changed. */
+/** Returns the hex content of every file under `path`, for comparing directory states. */
 export async function contentBelow(disk: Disk, path: string): Promise<Map<string, string>> {
   const found = new Map<string, string>();
   for (const { name, kind } of await disk.list(path)) {

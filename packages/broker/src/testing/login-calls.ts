@@ -1,4 +1,4 @@
-// How clients log in, message by message.
+// Client-side SASL helpers.
 import { createHash, createHmac, pbkdf2Sync } from 'node:crypto';
 import {
   newSaslAuthenticateRequest,
@@ -24,8 +24,9 @@ export const authenticate = (client: Asker, message: string): Promise<SaslAuthen
   );
 
 /**
- * What somebody answers to the challenge of a SCRAM exchange, and what the broker then says.
- * @param bare his first message, without `n,,`
+ * Computes the client-final message for a SCRAM challenge, and the server-final message to expect.
+ *
+ * @param bare the client-first message without its `n,,` header
  */
 export function proofOf(
   bare: string,
@@ -47,7 +48,11 @@ export function proofOf(
   };
 }
 
-/** A whole log-in by SCRAM-SHA-256. @param extension behind the nonce: `,tokenauth=true` */
+/**
+ * Performs a complete SCRAM-SHA-256 authentication.
+ *
+ * @param extension appended after the nonce, for example `,tokenauth=true`
+ */
 export async function logInByScram(
   client: Asker,
   user: string,

@@ -1,4 +1,4 @@
-// What every metadata store does, wherever it keeps the changes.
+// The contract tests that every MetadataStore implementation must pass.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { MetadataChange } from '../image/change.ts';
@@ -27,7 +27,7 @@ export const topicCreated = (name: string, partitions = 1): MetadataChange => ({
 export const createTopic = (store: MetadataStore, name: string, partitions?: number): Promise<string> =>
   store.propose(() => ({ changes: [topicCreated(name, partitions)], answer: name }));
 
-/** Creates the topic unless it is there, as CreateTopics does. */
+/** Creates the topic unless it exists, as CreateTopics does. */
 export const createTopicOnce = (store: MetadataStore, name: string): Promise<string> =>
   store.propose((image) =>
     image.topics.has(name)
@@ -37,7 +37,10 @@ export const createTopicOnce = (store: MetadataStore, name: string): Promise<str
 
 export const topicNames = (store: MetadataStore): string[] => [...store.image.topics.keys()];
 
-/** @param newPlace makes an empty place; what it gives opens a store there, again and again */
+/**
+ * @param createStorage creates empty storage and returns a function that opens a store on it, any number of
+ *   times
+ */
 export function describeMetadataStore(
   name: string,
   newPlace: () => Promise<(limits?: Limits) => Promise<MetadataStore>>,

@@ -1,4 +1,4 @@
-// Migrations in a simulated world, for tests: data folders, and clusters whose logs lie in a simulated object store.
+// Simulated storage of both engines, for migration tests.
 import assert from 'node:assert/strict';
 import type { Clock, Disk } from '@moldau/runtime';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
@@ -27,7 +27,7 @@ export function defaultSettings(): BrokerSettings {
   return outcome.settings;
 }
 
-/** Opens a data folder, as a broker does that starts with it. */
+/** Returns a function that opens a data directory as a broker does at startup. */
 export function folderPlace(
   scheduler: SimulatedScheduler,
   disk: Disk,
@@ -48,14 +48,17 @@ export function folderPlace(
     });
 }
 
-/** The logs are those of the cluster engine; PostgreSQL is a few maps, and the metadata lie on a disk. */
+/**
+ * The cluster engine's log store on a simulated sequencer and object store. The metadata is on a simulated
+ * disk.
+ */
 export class SimulatedCluster {
   readonly #scheduler: SimulatedScheduler;
   readonly #sequencer = new SimulatedSequencer();
   readonly #objects: SimulatedObjectStore;
   readonly #epochs = new Map<string, number>();
   #disk = new SimulatedDisk();
-  /** What whoever works with it has, until `crash`. */
+  /** The resources of the current process. `crash` replaces them. */
   #process: ReturnType<typeof newProcess>;
 
   constructor(scheduler: SimulatedScheduler) {
@@ -64,7 +67,7 @@ export class SimulatedCluster {
     this.#process = newProcess(scheduler, this.#objects);
   }
 
-  /** Whoever works with it dies. */
+  /** Kills the current process. */
   crash(): void {
     const { clock, objects, database } = this.#process;
     for (const each of [clock, objects, database]) each.kill();
@@ -92,7 +95,7 @@ export class SimulatedCluster {
     return { metadata, logs, close };
   };
 
-  /** Epochs are raised with the metadata. */
+  /** Copies the leader epochs from the metadata to the sequencer. */
   #fence(image: MetadataImage): void {
     for (const { id, partitions } of image.topics.values())
       for (const [partition, { leaderEpoch }] of partitions.entries()) {
@@ -110,22 +113,22 @@ function newProcess(scheduler: SimulatedScheduler, objects: SimulatedObjectStore
   return { clock: scheduler.clock.forProcess(), random, objects: objects.forProcess(), database };
 }
 
-/** What a start would find of one partition. */
+/** The recovered state of one partition. */
 export interface FoundLog {
   readonly digest: PartitionDigest;
   readonly aborted: readonly AbortedTransaction[];
   readonly stable: number;
-  /** Id, epoch, last sequence, and where an open transaction began. */
+  /** Producer ID, epoch, last sequence and the first offset of any open transaction. */
   readonly producers: readonly string[];
 }
 
 export interface FoundContent {
   readonly logs: Readonly<Record<string, FoundLog>>;
-  /** All metadata that do not speak of the brokers of a run. */
+  /** All metadata except broker assignments. */
   readonly metadata: unknown;
 }
 
-/** Opens a place and tells what is there. */
+/** Opens the storage and reads its contents. */
 export async function contentOf(open: () => Promise<Place>): Promise<FoundContent> {
   const place = await open();
   try {

@@ -1,11 +1,11 @@
-// OpenTelemetry's metrics as clients push them, for tests: written by hand, so that the reader is not tested against itself.
+// A hand-written OTLP metrics encoder, so that the decoder is not tested against itself.
 
 export type Field = readonly [
   number: number,
   value: Uint8Array | { readonly varint: number } | { readonly double: number },
 ];
 
-/** One Protocol Buffers message. */
+/** Encodes a Protocol Buffers message. */
 export function message(...fields: readonly Field[]): Uint8Array {
   return Buffer.concat(
     fields.map(([number, value]) => {
@@ -35,7 +35,7 @@ export function metricsData(...metrics: readonly MetricToPush[]): Uint8Array {
 
 function metricOf({ name, kind, value, attributes = {} }: MetricToPush): Uint8Array {
   const point = message(
-    [3, { double: 0 }], // a moment: eight bytes that nobody reads
+    [3, { double: 0 }], // The timestamp: eight bytes that the decoder skips.
     ...Object.entries(attributes).map(([key, item]): Field => [
       7,
       message([1, text(key)], [2, message([1, text(item)])]),

@@ -1,8 +1,7 @@
-// A logger for tests: keeps what is logged at level `warn` and above as text, so that a test can look at it, or print it when it fails.
 import { pino } from 'pino';
 import type { Logger } from '../telemetry/logger.ts';
 
-/** Appends each line of `level` or above, as JSON, to `lines`. */
+/** Returns a logger that appends each line at `level` or above to `lines`, as JSON. */
 export function recordingLogger(lines: string[], level: 'warn' | 'info' = 'warn'): Logger {
   return pino(
     { level, base: null, timestamp: false, formatters: { level: (label) => ({ level: label }) } },

@@ -1,4 +1,4 @@
-// Requests of share groups, in one line each: a member that reads one topic.
+// Helpers for share group requests.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   findCoordinatorRequest,
@@ -30,7 +30,7 @@ import { recordsIn } from './batches.ts';
 import { describeTopic } from './calls.ts';
 import type { SimulatedClient } from './simulated-client.ts';
 
-/** `first last type type ...` */
+/** Parses acknowledgement batches of the form `firstOffset lastOffset type type ...`. */
 export function said(...batches: readonly string[]): AcknowledgementBatch[] {
   return batches.map((batch) => {
     const [firstOffset = 0, lastOffset = 0, ...acknowledgeTypes] = batch.split(' ').map(Number);
@@ -38,7 +38,7 @@ export function said(...batches: readonly string[]): AcknowledgementBatch[] {
   });
 }
 
-/** A member, at the broker behind `client`. */
+/** A share group member that reads partition 0 of one topic through `client`. */
 export class ShareMember {
   readonly client: SimulatedClient;
   readonly groupId: string;
@@ -53,7 +53,7 @@ export class ShareMember {
     this.topicId = topicId;
   }
 
-  /** @param number tells members apart */
+  /** @param number determines the member ID */
   static async of(
     client: SimulatedClient,
     topic: string,
@@ -65,7 +65,7 @@ export class ShareMember {
     return new ShareMember(client, groupId, memberId, topicId);
   }
 
-  /** What the group coordinator does when the group subscribes to the topic. */
+  /** Initializes the share partition's state, as the group coordinator does when the group subscribes. */
   async begin(startOffset = 0, stateEpoch = 1): Promise<number> {
     const partitions = [{ partition: 0, stateEpoch, startOffset }];
     const message = { groupId: this.groupId, topics: [{ topicId: this.topicId, partitions }] };
@@ -79,7 +79,7 @@ export class ShareMember {
         message,
       );
       const errorCode = results[0]?.partitions[0]?.errorCode ?? -1;
-      // The topic of the states is being made.
+      // NOT_COORDINATOR means that the share state topic is still being created.
       if (errorCode !== ErrorCode.NOT_COORDINATOR) return errorCode;
     }
   }
@@ -104,7 +104,7 @@ export class ShareMember {
     return this.client.request(shareFetchRequest, shareFetchResponse, message);
   }
 
-  /** `value xDELIVERIES` of each record that it got, or what went wrong. */
+  /** Fetches, and returns the acquired records as `value xDELIVERY_COUNT`, or the error. */
   async take(
     acknowledgementBatches: AcknowledgementBatch[] = [],
     how: Partial<ShareFetchRequest> = {},

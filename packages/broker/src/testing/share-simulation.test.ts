@@ -13,7 +13,7 @@ for (const seed of [1, 2, 3])
 test('acknowledgements that are answered before they are durable are noticed', async () => {
   const noticed: string[] = [];
   for (let seed = 1; seed <= 10; seed++) {
-    // Sometimes the broker itself notices, and does not start again.
+    // Sometimes the broker detects the corruption itself and fails to restart.
     const run = runShareSimulation(seed, { wrapDisk: withoutSync });
     noticed.push(...(await run.catch(() => ({ violations: [] }))).violations);
   }

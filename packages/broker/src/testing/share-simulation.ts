@@ -1,9 +1,9 @@
-// A job queue under faults, from one seed: workers of a share group take records, accept, release and reject them, forget them or vanish, while the broker loses power
-// and dies. Checked all the time:
+// A deterministic simulation of a share group under faults. Members accept, release, reject or abandon
+// records, while the broker crashes and loses power. The run checks that:
 //
-//   - a record is never delivered again once its member was told that it is done;
-//   - a record is never with two members at once: before the second gets it, the first gave it back, lost it by time or was lost himself;
-//   - in the end each was delivered, and all are done: none is forgotten.
+// - a record is never redelivered after its acceptance or rejection was confirmed;
+// - a record is never held by two members at the same time;
+// - every record is eventually delivered and completed.
 import { ErrorCode } from '@moldau/protocol';
 import type { ShareFetchResponse } from '@moldau/protocol/generated/share-fetch.ts';
 import { batchOf } from './batches.ts';
@@ -68,7 +68,7 @@ class JobQueue {
     this.crashes++;
     if (cluster.random.integer(2) === 0) cluster.powerCut();
     else cluster.processCrash();
-    // What was not acknowledged is anybody's again.
+    // A crash releases all acquired records.
     this.#holders.clear();
     await cluster.start();
   }
@@ -85,7 +85,7 @@ class JobQueue {
     }
   }
 
-  /** Some fetches; then the member says goodbye, or only closes its connection. */
+  /** Fetches a few times, then either closes the session or just disconnects. */
   async #session(member: ShareMember): Promise<void> {
     const { random } = this.#cluster;
     for (let left = 1 + random.integer(8); left > 0 && !this.#isOver; left--) {
@@ -134,7 +134,7 @@ class JobQueue {
       return { firstOffset: offset, lastOffset: offset, acknowledgeTypes: [type] };
     });
     if (said.length === 0) return;
-    // Another may get it before the answer is here.
+    // Another member may acquire a released record before the response arrives.
     for (const { firstOffset } of said) this.#holders.delete(firstOffset);
     const answer = await member.acknowledge(said);
     if (answer.errorCode !== 0 || answer.responses[0]?.partitions[0]?.errorCode !== ErrorCode.NONE) return;
@@ -146,7 +146,7 @@ class JobQueue {
     for (const [offset, holder] of this.#holders) if (holder.member === member) this.#holders.delete(offset);
   }
 
-  /** Without faults one worker does all that is left. */
+  /** After the faults, one member completes all remaining records. */
   async #finish(): Promise<void> {
     await this.#cluster.sleep(2 * LOCK_MS);
     const member = await ShareMember.of(await this.#cluster.connect(), 'jobs', WORKERS + 1);
@@ -159,7 +159,7 @@ class JobQueue {
         lastOffset: offsets.at(-1) ?? 0,
         acknowledgeTypes: [ACCEPT],
       };
-      // One for each run: what lies between is another's, or done.
+      // Use one range only if the offsets are contiguous.
       const said =
         offsets.length === accepted.lastOffset - accepted.firstOffset + 1 ? [accepted] : each(offsets);
       const answer = await member.acknowledge(said);
@@ -174,7 +174,7 @@ class JobQueue {
 const each = (offsets: readonly number[]) =>
   offsets.map((offset) => ({ firstOffset: offset, lastOffset: offset, acknowledgeTypes: [ACCEPT] }));
 
-/** @param options `wrapDisk` puts something between broker and disk: to show that the run notices a broken promise */
+/** @param options `wrapDisk` wraps the disk, to verify that the simulation detects a broken guarantee */
 export async function runShareSimulation(
   seed: number,
   options: Pick<ClusterOptions, 'wrapDisk'> = {},

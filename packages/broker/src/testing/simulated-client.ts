@@ -1,14 +1,13 @@
-// A client of the raw protocol in the simulated world: messages in, messages out, by our own codecs. It repeats nothing, hides nothing and keeps
-// no metadata, so that a test sees exactly what the broker does.
+// A raw protocol client for simulations. It does not retry, hide errors or cache metadata, so a test sees
+// exactly what the broker does.
 //
-// Must stay true: answers are matched by correlation id AND have to come in the order of their requests, as Kafka promises; an
-// answer has to be read to its last byte.
+// It asserts that responses arrive in request order and that each is decoded completely.
 import assert from 'node:assert/strict';
 import { Reader, responseHeaderVersion, type Codec } from '@moldau/protocol';
 import { requestFrame } from '@moldau/protocol/request-frame.ts';
 import type { Address, Connection, ConnectionHandler, Network } from '@moldau/runtime';
 
-/** The connection ended before the answer came. */
+/** The connection closed before the response arrived. */
 export class Disconnected extends Error {
   override readonly name = 'Disconnected';
 }
@@ -21,7 +20,7 @@ interface Waiting {
 
 export class SimulatedClient implements ConnectionHandler {
   readonly #waiting: Waiting[] = [];
-  /** Resolves when the connection has ended, by whichever side. */
+  /** Resolves when either side closes the connection. */
   readonly ended: Promise<void>;
   #connection!: Connection;
   #received: Buffer = Buffer.alloc(0);
@@ -35,7 +34,11 @@ export class SimulatedClient implements ConnectionHandler {
     });
   }
 
-  /** Connects from the host that `network` speaks for. @throws Disconnected when the broker cannot be reached */
+  /**
+   * Connects from the host of `network`.
+   *
+   * @throws DisconnectedError if the broker is unreachable
+   */
   static async connect(network: Network, address: Address): Promise<SimulatedClient> {
     const client = new SimulatedClient();
     try {
@@ -49,14 +52,15 @@ export class SimulatedClient implements ConnectionHandler {
     return client;
   }
 
-  /** The connection has ended, by whichever side. */
+  /** True once either side has closed the connection. */
   get over(): boolean {
     return this.#over;
   }
 
   /**
-   * Sends a request at once and resolves to its answer; several may be under way.
-   * @throws Disconnected when the connection ends first
+   * Sends a request immediately and resolves to its response. Requests may be pipelined.
+   *
+   * @throws DisconnectedError if the connection closes first
    */
   async request<Request, Response>(
     request: Codec<Request>,
@@ -75,17 +79,17 @@ export class SimulatedClient implements ConnectionHandler {
     return decoded;
   }
 
-  /** Sends a request that is not answered (produce with acks=0). */
+  /** Sends a request that has no response (Produce with acks=0). */
   send<Request>(request: Codec<Request>, message: Request, version: number = request.highestVersion): void {
     this.sendBytes(encodeRequest(request, message, version, this.#nextCorrelationId++));
   }
 
-  /** Sends bytes as they are. */
+  /** Sends raw bytes. */
   sendBytes(bytes: Uint8Array): void {
     if (!this.#over) this.#connection.write([bytes]);
   }
 
-  /** Sends a frame of these bytes; resolves to the body of the answer behind its correlation id, which is expected to be `correlationId`. */
+  /** Sends a raw frame. Resolves to the part of the response after the correlation ID. */
   requestBytes(frame: Uint8Array, correlationId: number): Promise<Buffer> {
     const answer = this.#expect(correlationId);
     const length = Buffer.alloc(4);
@@ -94,7 +98,7 @@ export class SimulatedClient implements ConnectionHandler {
     return answer;
   }
 
-  /** Takes no more answers from the wire until `resume`. */
+  /** Stops reading responses until `resume` is called. */
   pause(): void {
     this.#connection.pause();
   }
@@ -103,7 +107,7 @@ export class SimulatedClient implements ConnectionHandler {
     this.#connection.resume();
   }
 
-  /** Breaks the connection off. */
+  /** Closes the connection abruptly. */
   disconnect(): void {
     this.#connection.destroy();
   }
@@ -136,7 +140,7 @@ export class SimulatedClient implements ConnectionHandler {
   }
 }
 
-/** A request as it goes over the wire, its length included. */
+/** Encodes a request, including its length prefix. */
 export function encodeRequest<Request>(
   codec: Codec<Request>,
   message: Request,

@@ -1,13 +1,15 @@
-// The whole broker process in the simulated world: the real composition (startBrokers) over a simulated disk, clock and network, driven from
-// one seed, with everything that may befall it.
+// Runs the real broker process (startBrokers) on a simulated disk, clock and network, driven by one seed.
 //
 //   test body ---SimulatedClient---> SimulatedNetwork ---> startBrokers(...) ---> SimulatedDisk
-//   cluster.powerCut() / processCrash() / stop(), then restart(): the next process over the same disk
 //
-// A test's body runs inside the world, by `simulate`: it awaits answers and simulated time and nothing else; the world goes on while it waits,
-// and a body that can no longer settle fails the test.
+// After powerCut(), processCrash() or stop(), start() runs a new process on the same disk.
 //
-// Must stay true: the same seed gives the same run; nothing of a dead process is heard of again.
+// A test body runs inside `simulate` and may await only responses and simulated time. The simulation advances
+// while it waits. A body that can no longer make progress fails the test.
+//
+// Invariants:
+// - The same seed gives the same run.
+// - A crashed process has no further effects.
 import assert from 'node:assert/strict';
 import type { Address, Disk } from '@moldau/runtime';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
@@ -22,7 +24,7 @@ import { recordingLogger } from './recording-logger.ts';
 import { SimulatedClient } from './simulated-client.ts';
 import type { SimulatedBrokers } from './simulation/world.ts';
 
-/** Where the broker process runs, and where its clients do unless they say otherwise. */
+/** The broker's host, and the default host of clients. */
 export const BROKER_HOST = 'broker';
 export const CLIENT_HOST = 'client';
 
@@ -31,16 +33,16 @@ const PORT = 9092;
 
 export interface ClusterOptions {
   readonly seed?: number;
-  /** Brokers in the process. Default 1. */
+  /** The number of brokers in the process. Default 1. */
   readonly brokers?: number;
   readonly durability?: 'fsync' | 'os';
-  /** Puts something between the process and its disk, to show that a test notices what is broken. */
+  /** Wraps the disk, to verify that a test detects a broken guarantee. */
   readonly wrapDisk?: (disk: Disk) => Disk;
-  /** `key=value` each, over defaults that make a test short: few partitions of internal topics, no initial rebalance delay. */
+  /** Broker configs as `key=value`. They override TEST_CONFIG. */
   readonly settings?: readonly string[];
 }
 
-/** Short tests: few partitions of internal topics, no initial rebalance delay. */
+/** Keeps tests short: small internal topics and no initial rebalance delay. */
 export const TEST_SETTINGS: readonly string[] = [
   'offsets.topic.num.partitions=4',
   'transaction.state.log.num.partitions=4',
@@ -51,12 +53,12 @@ export class SimulatedCluster implements SimulatedBrokers {
   readonly lagging = false;
   readonly scheduler: SimulatedScheduler;
   readonly network: SimulatedNetwork;
-  /** What the test itself draws from. */
+  /** The random source for the test itself. */
   readonly random: SeededRandom;
   /** What the brokers logged at level `warn` and above, oldest first. */
   readonly logged: string[] = [];
   readonly #logger: Logger = recordingLogger(this.logged);
-  /** Why the storage gave up, in this process. */
+  /** The fatal storage error of the current process, if any. */
   fatal: Error | undefined;
   readonly #options: ClusterOptions;
   #disk: SimulatedDisk;
@@ -71,33 +73,33 @@ export class SimulatedCluster implements SimulatedBrokers {
     this.network = new SimulatedNetwork({ scheduler: this.scheduler });
   }
 
-  /** The disk as the process of now has it: orders faults and sizes. */
+  /** The current process's disk, for injecting faults and setting its capacity. */
   get disk(): SimulatedDisk {
     return this.#disk;
   }
 
-  /** The process that runs. */
+  /** The running process. */
   get running(): RunningBrokers {
     assert(this.#running !== undefined, 'the brokers run');
     return this.#running;
   }
 
-  /** The process runs and answers. */
+  /** True if the process has started and is serving. */
   get alive(): boolean {
     return this.#running !== undefined;
   }
 
-  /** There is no process, not even one that starts. */
+  /** True if no process is running or starting. */
   get down(): boolean {
     return this.#clock === undefined;
   }
 
-  /** The time of the world, in ms since 1970. */
+  /** The simulated time, in ms since the Unix epoch. */
   now(): number {
     return this.scheduler.clock.now();
   }
 
-  /** Starts the process. Rejects with the reason when it does not start. */
+  /** Starts the process. Rejects if startup fails. */
   async start(): Promise<void> {
     assert(this.#clock === undefined, 'one process at a time');
     const clock = this.scheduler.clock.forProcess();
@@ -129,13 +131,13 @@ export class SimulatedCluster implements SimulatedBrokers {
       });
       if (this.#clock === clock) this.#running = running;
     } catch (error) {
-      // The process that could not start has ended.
+      // A process that fails to start exits.
       if (this.#clock === clock) this.processCrash();
       throw error;
     }
   }
 
-  /** A second process over the same folder, which must not be; gives back why it did not start. */
+  /** Tries to start a second process on the same data directory, and returns the expected error. */
   async startSecond(): Promise<Error> {
     const { settings } = brokerSettingsFrom('', TEST_SETTINGS);
     try {
@@ -160,7 +162,7 @@ export class SimulatedCluster implements SimulatedBrokers {
     throw new assert.AssertionError({ message: 'a second process owns the same folder' });
   }
 
-  /** An orderly stop. */
+  /** Shuts down gracefully. */
   async stop(): Promise<void> {
     const { running } = this;
     const clock = this.#clock;
@@ -171,14 +173,14 @@ export class SimulatedCluster implements SimulatedBrokers {
     this.#disk = this.#disk.restart();
   }
 
-  /** The process dies; what it wrote stays with the operating system. */
+  /** Kills the process. Unsynced writes survive in the page cache. */
   processCrash(): void {
     this.#end();
     this.#disk.processCrash();
     this.#disk = this.#disk.restart();
   }
 
-  /** The machine loses power: what was not synced is gone, wholly or in part. */
+  /** Simulates a power failure. Unsynced writes are partly or completely lost. */
   powerCut(): void {
     this.#end();
     this.#disk.powerCut();
@@ -192,7 +194,7 @@ export class SimulatedCluster implements SimulatedBrokers {
     this.network.crash(BROKER_HOST);
   }
 
-  /** A connection to the broker of this number, counted from 0. */
+  /** Connects to the broker with this zero-based index. */
   connect(broker = 0, host = CLIENT_HOST): Promise<SimulatedClient> {
     return SimulatedClient.connect(this.network.host(host), this.address(broker));
   }
@@ -205,12 +207,12 @@ export class SimulatedCluster implements SimulatedBrokers {
     return '';
   }
 
-  /** The number, counted from 0, of the broker with this id. */
+  /** Returns the zero-based index of the broker with this ID. */
   indexOf(brokerId: number): number {
     return this.running.brokers.findIndex((broker) => broker.id === brokerId);
   }
 
-  /** Lets simulated time pass. */
+  /** Waits for simulated time to pass. */
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => {
       this.scheduler.clock.setTimer(ms, resolve);
@@ -218,7 +220,10 @@ export class SimulatedCluster implements SimulatedBrokers {
   }
 }
 
-/** Runs `body` against a cluster that has started, inside its simulated world, and stops the cluster in order if it still runs. */
+/**
+ * Starts a cluster, runs `body` in the simulation, and shuts the cluster down gracefully if it is still
+ * running.
+ */
 export async function simulate(
   options: ClusterOptions,
   body: (cluster: SimulatedCluster) => Promise<void>,

@@ -1,4 +1,4 @@
-// A proxy in front of a real server that a test breaks: it cuts connections, holds answers back, or lets nobody in.
+// A TCP proxy for fault injection. It can drop connections, delay responses and reject new connections.
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { AddressInfo } from 'node:net';
 
@@ -12,7 +12,10 @@ export class TcpProxy {
   readonly #pairs = new Set<Pair>();
   #silent = false;
   #refuses = false;
-  /** Sees what clients send, before it is passed on; true: it is, then all connections are cut and no answer comes. */
+  /**
+   * Inspects data from a client. If it returns true, the data is forwarded and the connection is dropped
+   * before the response.
+   */
   cutAfter: (bytes: Buffer) => boolean = () => false;
 
   static async to(host: string, port: number): Promise<TcpProxy> {
@@ -33,7 +36,7 @@ export class TcpProxy {
     return (this.#server.address() as AddressInfo).port;
   }
 
-  /** Answers are held back, until `speak`. */
+  /** Withholds responses until `resumeResponses` is called. */
   hush(): void {
     this.#silent = true;
     for (const { server } of this.#pairs) server.pause();
@@ -44,7 +47,7 @@ export class TcpProxy {
     for (const { server } of this.#pairs) server.resume();
   }
 
-  /** Ends all connections and lets nobody in until `open`. */
+  /** Drops all connections and rejects new ones until `open` is called. */
   shut(): void {
     this.#refuses = true;
     this.cut();
@@ -80,7 +83,7 @@ export class TcpProxy {
     client.on('data', (bytes: Buffer) => {
       const last = this.cutAfter(bytes);
       server.write(bytes);
-      // The server gets it whole, and its answer finds nobody.
+      // The server receives the whole request, but its response is lost.
       if (last) {
         client.destroy();
         server.end();
@@ -90,7 +93,7 @@ export class TcpProxy {
     const end = (): void => {
       client.destroy();
       server.end();
-      // One that was hushed would never see its end.
+      // A paused socket would never emit its close event.
       server.resume();
       this.#pairs.delete(pair);
     };

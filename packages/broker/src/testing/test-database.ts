@@ -1,8 +1,10 @@
-// A database of its own for a test file, in the real PostgreSQL that `services/postgres.sh` starts. That script is not part of this repository: the folder
-// `shared` beside it (or MOLDAU_SHARED) has it. Where there is none the tests that need one are left out, with CI=true they fail.
+// Creates a separate database for a test file, in the PostgreSQL server that `services/postgres.sh` starts.
+// That script is in the `shared` directory next to the repository (or in MOLDAU_SHARED). If it is missing,
+// the tests are skipped, or fail with CI=true.
 //
 //     const database = await testDatabase('feed');
-//     describe('the feed', { skip: database.missing }, () => { ... openPostgres({ url: database.url, ... }) });
+//     describe('the feed', { skip: database.missing }, () => { ... openPostgres({ url: database.url, ... })
+//     });
 //     after(() => database.drop());
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -16,16 +18,16 @@ const host = '127.0.0.1';
 const port = Number(process.env['PG_PORT'] ?? 55432);
 
 export interface TestDatabase {
-  /** Why there is none, or false. */
+  /** The reason why no database is available, or false. */
   readonly missing: string | false;
   readonly url: string;
   readonly host: string;
   readonly port: number;
-  /** Takes it away, whoever is still connected. */
+  /** Drops the database, even if clients are still connected. */
   drop(): Promise<void>;
 }
 
-/** @param name letters, digits and `_`; the process makes it unique */
+/** @param name letters, digits and `_`. The process ID is appended to make it unique. */
 export async function testDatabase(name: string): Promise<TestDatabase> {
   const script = join(process.env['MOLDAU_SHARED'] ?? join(root, '..', 'shared'), 'services', 'postgres.sh');
   const database = `test_${name}_${process.pid}`;

@@ -1,4 +1,4 @@
-// The requests of transactional producers, in one line each.
+// One-line helpers for transactional producers.
 import { errorName } from '@moldau/protocol';
 import {
   addOffsetsToTxnRequest,
@@ -33,14 +33,14 @@ import type { SimulatedClient } from './simulated-client.ts';
 const TRANSACTION = 1;
 const PAUSE_MS = 10;
 
-/** Who writes for a transactional id. */
+/** The identity of a transactional producer. */
 export interface TestProducer {
   readonly transactionalId: string;
   readonly producerId: number;
   readonly producerEpoch: number;
 }
 
-/** A connection to the coordinator of the id, wherever it is. */
+/** Connects to the coordinator of the transactional ID. */
 export async function transactionCoordinator(
   cluster: SimulatedBrokers,
   client: SimulatedClient,
@@ -84,10 +84,12 @@ export async function initProducer(
   return { error: errorName(errorCode), producer: { transactionalId, producerId, producerEpoch } };
 }
 
-/** Of several machines one may not have heard yet that it coordinates. */
+/**
+ * NOT_COORDINATOR is included because, in cluster mode, a broker may not know yet that it is the coordinator.
+ */
 const PASSING = ['CONCURRENT_TRANSACTIONS', 'COORDINATOR_LOAD_IN_PROGRESS', 'NOT_COORDINATOR'];
 
-/** Asks again as long as the coordinator loads or the end of the last transaction is under way. */
+/** Calls InitProducerId, retrying on retriable errors. */
 export async function initialized(
   cluster: SimulatedBrokers,
   coordinator: SimulatedClient,
@@ -102,7 +104,7 @@ export async function initialized(
   }
 }
 
-/** As clients do, up to version 3. */
+/** Sends AddPartitionsToTxn v3, the last version that clients use. */
 export async function addPartitions(
   coordinator: SimulatedClient,
   producer: TestProducer,
@@ -136,7 +138,7 @@ export async function addOffsets(
   return errorName(errorCode);
 }
 
-/** @param version 5: with the epoch raised (KIP-890); 4: without */
+/** @param version 5 bumps the epoch (KIP-890), and 4 does not */
 export async function endTransaction(
   coordinator: SimulatedClient,
   producer: TestProducer,
@@ -160,7 +162,7 @@ export async function transactionState(
   return state?.errorCode === 0 ? state.transactionState : errorName(state?.errorCode ?? -1);
 }
 
-/** A batch that is part of the producer's transaction. */
+/** Builds a batch for the producer's transaction. */
 export const transactional = (
   values: readonly string[],
   producer: TestProducer,
@@ -173,10 +175,13 @@ export const transactional = (
     transactional: true,
   });
 
-/** The values that a consumer hands out of what a fetch answered: no markers, and with `read_committed` nothing of a transaction that was aborted. */
+/**
+ * Returns the values that a consumer would deliver from a fetch: no markers and, with `read_committed`, no
+ * aborted records.
+ */
 export const consumed = (data: PartitionData): string[] => consumedRecords(data).map(({ value }) => value);
 
-/** Likewise, with their offsets. */
+/** Like `consumedValues`, but with offsets. */
 export function consumedRecords(data: PartitionData): { readonly offset: number; readonly value: string }[] {
   const bytes = inOnePiece(data.records);
   const aborted = [...(data.abortedTransactions ?? [])].toSorted((a, b) => a.firstOffset - b.firstOffset);

@@ -3,7 +3,12 @@ import test from 'node:test';
 import { withoutSync } from './simulation/without-sync.ts';
 import { runTransactionSimulation } from './transaction-simulation.ts';
 
-/** Others are tried by `npm run test:crash`. 8 and 23: a clock set back before a restart kept transactions open; 56: a frame of the metadata log whose sync had failed was trusted. */
+/**
+ * Regression seeds. `npm run test:crash` runs more.
+ *
+ * - 8 and 23: setting the clock back before a restart kept transactions open.
+ * - 56: a metadata log frame was trusted although its sync had failed.
+ */
 const SEEDS = [8, 23, 56];
 
 for (const seed of SEEDS) {

@@ -1,11 +1,16 @@
-// Exactly once, under everything at once, from one seed: copiers that write in transactions, with zombies of theirs beside them, over a network that cuts
-// and delays, a disk that loses power, fails and fills up, clocks that jump, and partitions and coordinators that move between brokers.
+// A deterministic simulation of exactly-once processing under faults.
 //
-//   start -> copy and faults -> faults end -> all is copied, nothing is open -> one last power cut -> all is read again
+// Copiers write in transactions, alongside zombie instances of themselves. The network drops and delays
+// connections, the disk loses power, fails and fills up, the clock jumps, and partitions and coordinators
+// move between brokers.
 //
-// What must hold (simulation/copy-history.ts checks it as it goes on): every record of the source is in the copy once and in order, of each transaction
-// all or nothing; nothing undecided or aborted is ever read as committed; neither offsets nor the last stable offset go back; after the faults no
-// transaction stays open for ever.
+//   start -> copying with faults -> faults stop -> system converges -> final power failure -> read back
+//
+// The run checks that:
+// - every source record is copied exactly once and in order, and transactions are atomic;
+// - open or aborted records are never read as committed;
+// - neither committed offsets nor the last stable offset go backwards;
+// - no transaction stays open after the faults.
 import type { Disk } from '@moldau/runtime';
 import { listOffsetsRequest, listOffsetsResponse } from '@moldau/protocol/generated/list-offsets.ts';
 import { ask } from './ask.ts';
@@ -24,33 +29,33 @@ import { BROKER_HOST, CLIENT_HOST } from './simulated-cluster.ts';
 import { consumedRecords, transactionCoordinator } from './transaction-calls.ts';
 
 export interface TransactionSimulationOptions {
-  /** Puts something between broker and disk: to show that the run notices a broken promise. */
+  /** Wraps the disk, to verify that the simulation detects a broken guarantee. */
   readonly wrapDisk?: (disk: Disk) => Disk;
 }
 
 export interface TransactionSimulationResult {
   readonly seed: number;
-  /** What contradicts the promises, in words; empty when all held. */
+  /** A description of each violated guarantee. Empty if the run passed. */
   readonly violations: readonly string[];
   readonly brokers: number;
-  /** Transactions, by how they ended. */
+  /** The number of transactions with each outcome. */
   readonly committed: number;
   readonly aborted: number;
   readonly fenced: number;
   readonly copiers: number;
   readonly moves: number;
-  /** How often each fault came. */
+  /** The number of injected faults, by type. */
   readonly faults: Readonly<Record<string, number>>;
-  /** How much time passed in the simulated world, in ms. */
+  /** The simulated duration of the run. */
   readonly simulatedMs: number;
 }
 
-/** The source partitions of each transactional id. */
+/** The source partitions assigned to each line of copiers. */
 const SHARES: readonly (readonly number[])[] = [[0, 2], [1]];
 const SOURCES = 3;
 const RECORDS = 60;
 const INTERNAL_PARTITIONS = 2;
-/** How long everything may take to come to rest, in simulated ms. */
+/** The time allowed for convergence after the faults, in simulated ms. */
 const REST_LIMIT_MS = 60_000;
 const MAX_JUMP_MS = 3_600_000;
 export const TRANSACTION_SETTINGS = [
@@ -59,11 +64,11 @@ export const TRANSACTION_SETTINGS = [
   `offsets.topic.num.partitions=${INTERNAL_PARTITIONS}`,
   `transaction.state.log.num.partitions=${INTERNAL_PARTITIONS}`,
 ];
-/** Clocks jump: no time is wrong. */
+/** Accept any timestamp, because the clock jumps. */
 const TARGET_CONFIG = { 'message.timestamp.after.max.ms': String(Number.MAX_SAFE_INTEGER) };
 const LATEST = -1;
 
-/** One run. Never rejects for what the broker does wrong: that is in `violations`. */
+/** Runs one simulation. Broker bugs are reported in `violations` and do not reject the promise. */
 export async function runTransactionSimulation(
   seed: number,
   options: TransactionSimulationOptions = {},
@@ -72,7 +77,7 @@ export async function runTransactionSimulation(
   return runTransactions(seed, embeddedEngine({ seed, brokers, settings: TRANSACTION_SETTINGS, ...options }));
 }
 
-/** As `runTransactionSimulation`, with brokers of any kind. */
+/** Like `runTransactionSimulation`, for any storage engine. */
 export async function runTransactions(
   seed: number,
   engine: SimulatedEngine,
@@ -82,9 +87,9 @@ export async function runTransactions(
   return simulation.result();
 }
 
-/** A copier that works, or will. */
+/** A running or standby copier. */
 interface Candidate {
-  /** The number of its transactional id. */
+  /** The suffix of its transactional ID. */
   readonly id: number;
   readonly copier: TransactionalCopier;
   readonly death: Promise<void>;
@@ -99,7 +104,7 @@ class TransactionSimulation {
   readonly #world: SimulatedRun;
   readonly #history = new CopyHistory();
   readonly #abandoned: Promise<void>;
-  /** Whose connections to the brokers fail; brokers talk to each other too. */
+  /** The hosts whose connections to the brokers may fail, including the brokers' own host. */
   readonly #hosts: string[] = [CLIENT_HOST, BROKER_HOST];
   #injector: EngineFaults | undefined;
   #moves: LeaderMoves | undefined;
@@ -171,21 +176,22 @@ class TransactionSimulation {
     await createTopic(client, SOURCE, SOURCES, {}, this.#brokers);
     await createTopic(client, 'copy', SOURCES, TARGET_CONFIG, this.#brokers);
     await createTopic(client, 'audit', 1, TARGET_CONFIG, this.#brokers);
-    // The internal topics, so that their partitions can be moved.
+    // Create the internal topics, so that their partitions can be moved.
     await findCoordinator(client, COPY_GROUP);
     await transactionCoordinator(cluster, client, 'any');
   }
 
   /**
-   * One copier after the other for some sources; some begin while the one before still lives, and fence it by its transactional id. Where nobody lives a
-   * successor may come with an id of its own: then it is stable offsets (KIP-447) that keep it from beginning before a transaction of old has ended.
+   * Runs a succession of copiers for some source partitions. A successor may start while its predecessor is
+   * alive, and fences it through the transactional ID. If none is alive, the successor may use a new ID. It
+   * then relies on stable offsets (KIP-447) to wait for the old transaction to end.
    */
   async #keepCopying(share: string, sources: readonly number[]): Promise<void> {
     const { cluster } = this.#world;
     const random = cluster.random.fork();
     const all: Promise<boolean>[] = [];
     const living = new Set<TransactionalCopier>();
-    /** The number of the id that those who live have, and the largest given out. */
+    /** The ID suffix of the live copiers, and the highest suffix used so far. */
     let line = 0;
     let ids = 0;
     let spare: Candidate | undefined;
@@ -206,7 +212,7 @@ class TransactionSimulation {
         flavour: random.chance(0.5) ? 'V1' : 'V2',
         onEnd: () => {
           this.#injector?.provoke();
-          // The process dies, and what it has sent is on its way.
+          // The copier crashes with its request still in flight.
           if (!this.#world.draining && random.chance(0.1))
             cluster.scheduler.clock.setTimer(random.integer(20), die);
         },
@@ -240,12 +246,12 @@ class TransactionSimulation {
         if (random.chance(0.5)) await cluster.sleep(random.integer(50));
       } else if (random.chance(0.3)) die();
       else if (random.chance(0.4) && (await Promise.race([running, death])) === true) break;
-      // Otherwise it goes on as a zombie.
+      // Otherwise it keeps running as a zombie.
     }
     await Promise.all(all);
   }
 
-  /** As any consumer could be told them at this moment: what was told before a fault must hold after it. */
+  /** Records the stable offsets that a consumer could see now. They must not go backwards after a fault. */
   #noteStableOffsets(): void {
     for (const { services } of this.#engine.current()) {
       const { topics } = services.metadata.image;
@@ -253,7 +259,7 @@ class TransactionSimulation {
         const image = topics.get(topic);
         if (image?.partitions[partition]?.leader !== services.brokerId) continue;
         const led = services.partitions.get(image.id, partition);
-        // Of a partition out of service nobody is told any.
+        // An offline partition reports no offsets.
         if (led === undefined || led.closed || led.log.damage !== undefined) continue;
         const name = `${topic}/${partition}`;
         for (const problem of this.#history.stableOffset(name, led.lastStableOffset, led.highWatermark))
@@ -272,7 +278,7 @@ class TransactionSimulation {
     await this.#moves.run();
   }
 
-  /** Operators and NTP set the wall clock. */
+  /** Simulates wall clock changes by operators and NTP. */
   async #jumpClocks(): Promise<void> {
     const { cluster } = this.#world;
     const random = cluster.random.fork();
@@ -290,7 +296,7 @@ class TransactionSimulation {
     });
   }
 
-  /** Each actor sits on a host of its own, so that it can be cut off alone. */
+  /** Each actor has its own host, so that it can be partitioned separately. */
   #connections(): BrokerConnections {
     const host = `host${this.#hosts.length}`;
     this.#hosts.push(host);
@@ -309,7 +315,7 @@ class TransactionSimulation {
     while (!this.#world.over && (await this.#unrest()) !== undefined) await this.#cluster.sleep(100);
   }
 
-  /** Why there is no rest yet. */
+  /** Returns why the system has not converged, or undefined if it has. */
   async #unrest(): Promise<string | undefined> {
     for (let source = 0; source < SOURCES; source++) {
       for (const partition of [copyOf(source), AUDIT]) {
@@ -322,7 +328,7 @@ class TransactionSimulation {
     return this.#openOffsets();
   }
 
-  /** Whether a transaction has offsets pending in `__consumer_offsets`. */
+  /** Returns a description if a transaction has pending offsets in `__consumer_offsets`. */
   async #openOffsets(): Promise<string | undefined> {
     const connections = new BrokerConnections(this.#cluster, CLIENT_HOST, this.#brokers);
     const topic = '__consumer_offsets';
@@ -341,7 +347,7 @@ class TransactionSimulation {
     return undefined;
   }
 
-  /** After one last power cut, from the first record to the last. */
+  /** Reads and verifies all records after a final power failure. */
   async #readAgain(): Promise<void> {
     const cluster = this.#cluster;
     await this.#engine.restart();
@@ -365,7 +371,7 @@ class TransactionSimulation {
   }
 }
 
-/** The end of a partition as consumers of the isolation level see it. */
+/** Returns the partition's end offset at the given isolation level. */
 async function latestOffset(
   client: SimulatedClient,
   topic: string,

@@ -1,5 +1,4 @@
-// Messages from the fields that matter: the rest takes the defaults of the schema. For tests that go over all APIs, where the builders of the
-// generated code would have to be named one by one.
+// Completes partial messages with their schema defaults, for any API, without naming its generated builders.
 import assert from 'node:assert/strict';
 import { generatedCodecs } from '../../../protocol/gen/generated-codecs.ts';
 import { interpretDefault, type StructValue } from '../../../protocol/gen/interpreter.ts';
@@ -9,7 +8,10 @@ const roots: ReadonlyMap<string, StructSchema> = new Map(
   (await generatedCodecs()).map(({ message }) => [message.name, message.root]),
 );
 
-/** The message called `name` (`FetchRequest`) with the fields given, at any depth. An unknown field is an error of the test. */
+/**
+ * Builds the message called `name` (such as `FetchRequest`) from the given fields. Throws on an unknown
+ * field.
+ */
 export function wholeMessage(name: string, fields: Readonly<Record<string, unknown>>): StructValue {
   const root = roots.get(name);
   assert(root !== undefined, `there is a message ${name}`);
@@ -35,7 +37,7 @@ function wholeStruct(struct: StructSchema, given: Readonly<Record<string, unknow
   return value;
 }
 
-/** Every error code anywhere in an answer. */
+/** Returns every error code in a response, at any depth. */
 export function errorCodesIn(value: unknown): number[] {
   if (Array.isArray(value)) return value.flatMap(errorCodesIn);
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return [];

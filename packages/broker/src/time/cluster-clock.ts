@@ -10,7 +10,7 @@ import type { Logger } from '../telemetry/logger.ts';
 
 /** Within this distance the local wall clock is used, because it has no network jitter. */
 const AGREEMENT_MS = 100;
-/** Skew from which a warning is logged. It counts as resolved below half of this. */
+/** A warning is logged at this skew. The skew is considered resolved below half of it. */
 const SKEW_WARNING_MS = 5000;
 const SKEW_REMINDER_MS = 600_000;
 
@@ -37,7 +37,7 @@ export class ClusterClock implements Clock {
   synchronize(serverMs: number, sentAtMs: number): void {
     const monotonicMs = this.#local.monotonic();
     const localMs = this.#local.now();
-    // The server read its clock at some point of the round trip, so it now shows a time in this interval.
+    // The server read its clock during the round trip, so its current time is within this interval.
     const withinRoundTrip = (ms: number): number =>
       Math.min(Math.max(ms, serverMs), serverMs + monotonicMs - sentAtMs);
     // Correcting the estimate as little as possible keeps a slow response from disturbing it.

@@ -27,7 +27,7 @@ export interface Hold {
   readonly remainingMs: number;
 }
 
-/** What an independent source says about the time: the previous run, or another machine. */
+/** A reference time from an independent source: the previous run, or another machine. */
 export interface ClockCheckpoint {
   /** Milliseconds since the Unix epoch. */
   readonly wallMs: number;
@@ -50,7 +50,7 @@ export class JumpGuard implements Clock {
   }
 
   /**
-   * Compares the clock with `checkpoint` at startup. A large difference counts as a jump.
+   * Compares the clock with `checkpoint` at startup. A large difference is treated as a jump.
    *
    * @param cause explains the difference in the log
    */

@@ -1,4 +1,4 @@
-// The whole broker on a single node whose clock jumps past every retention period.
+// Runs a single broker whose clock jumps past every retention period.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { errorName } from '@moldau/protocol/generated/errors.ts';
@@ -20,7 +20,7 @@ const SETTINGS = [
 const KEPT = { records: 1, offset: 1, transaction: 'Empty', knowsProducer: true };
 const DELETED = { records: 0, offset: -1, transaction: 'TRANSACTIONAL_ID_NOT_FOUND', knowsProducer: false };
 
-/** Creates one of everything that expires, and returns a function that shows what is left. */
+/** Creates one of each kind of expiring state. The returned function reports what still exists. */
 async function populate(cluster: SimulatedCluster): Promise<() => Promise<typeof KEPT>> {
   const client = await cluster.connect();
   await createTopic(client, 't');
@@ -33,7 +33,7 @@ async function populate(cluster: SimulatedCluster): Promise<() => Promise<typeof
   return async () => {
     const again = await cluster.connect();
     const records = (await readAll(again, 't')).length;
-    // A known producer cannot skip sequence numbers. Asking changes nothing while it is known.
+    // A known producer cannot skip sequence numbers, so this probe is rejected without side effects.
     const { errorCode } = await produce(again, 't', sequenced(['b'], producerId, 5));
     return {
       records,

@@ -24,7 +24,7 @@ export interface LocalClock {
   readonly clock: Clock;
   /** Saves the checkpoint now and periodically. Offline tools do not call it. */
   startSaving(): Promise<void>;
-  /** Saves the checkpoint a last time, if saving was started. */
+  /** Saves a final checkpoint if saving was started. */
   close(): Promise<void>;
 }
 

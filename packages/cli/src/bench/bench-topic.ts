@@ -1,4 +1,5 @@
-// The topic of a benchmark: made when it is missing, and never deleted.
+// Shared code of the benchmarks: options, payloads, metrics and the topic. The topic is created if missing
+// and never deleted.
 
 import { Option, type Command } from 'commander';
 import { clientCommand, type CommandContext } from '../command/client-command.ts';
@@ -7,8 +8,10 @@ import { countFrom } from '../values/count.ts';
 import { parseSize } from '../values/size.ts';
 
 export const DEFAULT_TOPIC = 'moldau-bench';
-/** Payloads that differ, so that compression has something to do. */
-/** Memory that they may take together, in bytes. */
+/**
+ * Maximum total size of the distinct payloads, in bytes. They differ so that compression ratios are
+ * realistic.
+ */
 const PAYLOAD_BYTES = 64 * 1024 * 1024;
 const PAYLOADS = 64;
 
@@ -47,7 +50,10 @@ export async function ensureTopic(
   }
 }
 
-/** Values of that size: half random letters, half the same, as compressible as much real data. */
+/**
+ * Creates values of `size` bytes. Half of each value is random letters and half is repeated text, which
+ * compresses like typical data.
+ */
 export function payloads(size: number): readonly Uint8Array[] {
   const count = Math.max(1, Math.min(PAYLOADS, Math.floor(PAYLOAD_BYTES / Math.max(1, size))));
   return Array.from({ length: count }, () => {

@@ -1,4 +1,4 @@
-// `moldau bench consume`: the figures of kafka-consumer-perf-test: how fast what is in a topic can be read.
+// `moldau bench consume`: measures consume throughput, like kafka-consumer-perf-test.
 
 import type { Command } from 'commander';
 import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
@@ -46,7 +46,7 @@ export function addBenchConsume(parent: Command): void {
           if (figures.records >= wanted) break;
         }
       } catch (error) {
-        // Whoever ends it early sees the figures so far.
+        // On interrupt, still print the metrics collected so far.
         if (!context.signal.aborted) throw error;
       } finally {
         progress.clear();

@@ -1,4 +1,4 @@
-// `moldau bench e2e`: the figures of Kafka's EndToEndLatency: one record at a time, from being sent to being read.
+// `moldau bench e2e`: measures produce-to-consume latency one record at a time, like Kafka's EndToEndLatency.
 
 import type { Command } from 'commander';
 import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
@@ -35,7 +35,7 @@ export function addBenchE2e(parent: Command): void {
       const roundTrip = async (): Promise<number> => {
         const sentAt = performance.now();
         const stored = producer.send(name, { key: null, value: value! });
-        // Where reading is ended first, closing the producer tells what became of it.
+        // If consuming stops first, producer.close() reports the outcome of this send.
         stored.catch(() => {});
         const { value: read } = await records.next();
         const ms = performance.now() - sentAt;
@@ -49,7 +49,7 @@ export function addBenchE2e(parent: Command): void {
         }
         return ms;
       };
-      // The first one connects, and is not counted.
+      // Warm-up: the first round trip opens the connections and is not measured.
       await roundTrip();
       const figures = new Figures();
       try {
@@ -60,7 +60,7 @@ export function addBenchE2e(parent: Command): void {
           progress.update(figures.records);
         }
       } catch (error) {
-        // Whoever ends it early sees the figures so far.
+        // On interrupt, still print the metrics collected so far.
         if (!context.signal.aborted) throw error;
       } finally {
         progress.clear();

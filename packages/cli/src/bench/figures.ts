@@ -1,10 +1,11 @@
-// What a benchmark measures: latencies in a histogram (three digits kept, memory constant), records, bytes, CPU and memory of this process.
+// Benchmark metrics: records, bytes, this process's CPU and memory, and a constant-size latency histogram
+// with three significant digits.
 
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 import type { View } from '../output/output.ts';
 import { countText } from '../output/number-text.ts';
 
-/** MB as Kafka's own tools count them. */
+/** Kafka's perf-test tools define MB as 2^20 bytes. */
 const MB = 1024 * 1024;
 const HIGHEST_US = 3_600_000_000;
 
@@ -18,7 +19,7 @@ export class Figures {
   #sumUs = 0;
   #measured = 0;
 
-  /** `ms`: the latency of one record. */
+  /** Records the latency of one record, in ms. */
   latency(ms: number): void {
     const us = Math.max(1, Math.min(HIGHEST_US, Math.round(ms * 1000)));
     this.#latencies.record(us);
@@ -69,7 +70,7 @@ export interface BenchResult {
   readonly seconds: number;
   readonly recordsPerSecond: number;
   readonly mbPerSecond: number;
-  /** ms. */
+  /** Latencies in ms, or null if none were recorded. */
   readonly latency: {
     readonly avg: number;
     readonly max: number;

@@ -1,5 +1,5 @@
-// `moldau bench produce`: the figures of kafka-producer-perf-test: records as fast as they go (or at a rate), latency of each from being sent
-// to being acknowledged.
+// `moldau bench produce`: measures produce throughput and send-to-acknowledgement latency, like
+// kafka-producer-perf-test. It runs at full speed or at a fixed rate.
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { Option, type Command } from 'commander';

@@ -1,4 +1,5 @@
-// `moldau brokers describe`: the APIs that the brokers know and this command too, and the cluster's features.
+// `moldau brokers describe`: shows a broker's API versions, the version that this CLI would use for each, and
+// the cluster's features.
 
 import type { Command } from 'commander';
 import { APIS } from '@moldau/protocol';

@@ -1,9 +1,10 @@
-// Brokers that are named have to be there: the client waits for one that is not, since it may be starting.
+// Validates broker ids up front. The client would otherwise wait for an unknown broker, because it might be
+// starting.
 
 import { notFound } from '../command/command-failure.ts';
 import type { CommandContext } from '../command/client-command.ts';
 
-/** @throws CommandFailure for an id that no broker of the cluster has */
+/** @throws CommandFailure if the cluster has no broker with one of the ids */
 export async function expectBrokers(context: CommandContext, ids: readonly number[]): Promise<void> {
   const admin = await context.admin();
   const { brokers } = await admin.cluster.describe(context.call);

@@ -1,4 +1,4 @@
-// `moldau brokers log-dirs`: what lies on the brokers' disks, by topic or by partition.
+// `moldau brokers log-dirs`: shows the brokers' disk usage per topic or per partition.
 
 import type { Command } from 'commander';
 import { clientCommand, runs } from '../command/client-command.ts';

@@ -1,4 +1,4 @@
-// `moldau brokers quorum`: who keeps the cluster's metadata, and how far each of them is.
+// `moldau brokers quorum`: shows the members of the metadata quorum and their lag.
 
 import type { Command } from 'commander';
 import { clientCommand, runs } from '../command/client-command.ts';
@@ -16,7 +16,7 @@ export function addBrokersQuorum(parent: Command): void {
         each.id === leader ? 'leader' : role,
         each.logEndOffset,
         Math.max(0, highWatermark - each.logEndOffset),
-        // The leader fetches from nobody.
+        // The leader does not fetch, so it has no caught-up time.
         each.id === leader || each.lastCaughtUp === undefined
           ? undefined
           : `${durationText(Math.max(0, now - each.lastCaughtUp))} ago`,

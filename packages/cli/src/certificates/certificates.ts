@@ -1,5 +1,5 @@
-// `moldau certificates`: what a broker that was started with --secure shows its clients, and what its authority issues. Works on the files of the data folder, on the
-// broker's machine; a broker that runs takes up what is new.
+// `moldau certificates`: shows and issues the certificates of a broker started with --secure. It works on the
+// data directory, so it must run on the broker's machine. A running broker reloads changed certificates.
 
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -23,7 +23,7 @@ function certificatesCommand(parent: Command, name: string): Command {
   return localCommand(parent, name).option('--data <folder>', 'the data folder of the broker', './data');
 }
 
-/** @throws CommandFailure when the broker was never started with --secure */
+/** @throws CommandFailure if the broker was never started with --secure */
 function folderOf({ data }: FolderOptions): SecurityFolder {
   const folder = new SecurityFolder(data);
   if (!folder.exists)

@@ -1,4 +1,4 @@
-// The flags of commands that work on a cluster's database and its bucket.
+// Options for commands that need both the database and the bucket.
 import { Option, type Command } from 'commander';
 import type { RecoveryContext } from '@moldau/broker/recovery/open-recovery.ts';
 import { usageFailure } from '../command/command-failure.ts';

@@ -1,4 +1,4 @@
-// The `--cluster` option and the PostgreSQL connection of the `moldau cluster` commands.
+// Options and connections (PostgreSQL and the bucket) shared by the `moldau cluster` commands.
 
 import { Option } from 'commander';
 import type { Database } from '@moldau/broker/database/database.ts';

@@ -1,4 +1,5 @@
-// `moldau cluster status`: who takes part in a cluster, who leads, and what its records take and cost. It asks PostgreSQL, not the brokers.
+// `moldau cluster status`: shows a cluster's processes, leaders, storage usage and cost. It queries
+// PostgreSQL, not the brokers.
 
 import type { Command } from 'commander';
 import type { ClusterStatus, ProcessStatus } from '@moldau/broker/status/cluster-status.ts';
@@ -8,7 +9,7 @@ import type { View } from '../output/output.ts';
 import { bytesText, countText, durationText, timeText } from '../output/number-text.ts';
 import { clusterOption, withClusterDatabase } from './cluster-database.ts';
 
-/** Amazon's list prices for S3 Standard in us-east-1, in dollars. */
+/** List prices of S3 Standard in us-east-1, in US dollars. */
 const PRICE = { putsBy1000: 0.005, gigabyteMonth: 0.023 };
 
 const NO_STANDBY =

@@ -1,4 +1,4 @@
-// Waiting for Ctrl-C.
+// Helpers for waiting on an AbortSignal.
 
 /** Resolves when the signal is aborted. */
 export function aborted(signal: AbortSignal): Promise<void> {

@@ -1,9 +1,11 @@
-// What every command that works on a cluster has in common: its options, and what it is given to do its work.
+// The common options and the execution context of all commands.
 //
-//   arguments ──commander──> options ──> CommandContext { kafka (connected when first used), output, signal, confirm } ──> run
+//   arguments ──commander──> options ──> CommandContext { kafka (connected when first used), output, signal,
+//   confirm } ──> run
 //
-// Must stay true: the client is loaded and connected by the first use of `kafka` only, and closed before the process ends; Ctrl-C aborts
-// `signal`, a second one ends the process.
+// Invariants:
+// - The client is loaded and connected on first use only, and closed before the process exits.
+// - The first Ctrl-C aborts `signal`. A second one exits the process.
 
 import { Command, Option } from 'commander';
 import type { Admin } from '@moldau/client/admin/admin.ts';
@@ -35,38 +37,38 @@ export interface CommandContext {
   readonly terminal: Terminal;
   /** Aborted by Ctrl-C. */
   readonly signal: AbortSignal;
-  /** How to connect, without connecting. @throws CommandFailure */
+  /** The resolved connection config. Reading it does not connect. @throws CommandFailure */
   readonly connection: ConnectionSettings;
-  /** The client, loaded and connected when first asked. */
+  /** Returns the client, loading and connecting it on first use. */
   kafka(): Promise<Kafka>;
-  /** Administration alone: quicker to load. */
+  /** Returns only the admin client, which loads faster than kafka(). */
   admin(): Promise<Admin>;
-  /** Requests to brokers, for what the client has no word for. */
+  /** Returns the low-level cluster connection, for requests that the client has no method for. */
   cluster(): Promise<OpenCluster>;
-  /** What every call of the admin is given: the command's signal and time. */
+  /** The abort signal and timeout to pass to every admin call. */
   readonly call: { readonly signal: AbortSignal; readonly timeout: number };
-  /** Says something on standard error that is no failure. */
+  /** Prints an informational message to stderr. */
   note(text: string): void;
-  /** Says on standard error that one of several things failed. */
+  /** Prints to stderr that one of several items failed. `subject` names the item. */
   complain(error: unknown, what?: string): void;
   /**
-   * Asks before something that cannot be undone; `what` may have to be found out, which --yes saves.
-   * @throws CommandFailure when nobody can answer and --yes is missing, or the answer is no
+   * Asks the user to confirm an irreversible action. If `prompt` is a function, --yes skips the call.
+   * @throws CommandFailure if the user declines, or if there is no terminal and --yes is missing
    */
   confirm(what: string | (() => Promise<string>)): Promise<void>;
 }
 
-/** A subcommand with the options that all of them have. */
+/** Adds a subcommand with the output and connection options. */
 export function clientCommand(parent: Command, nameAndArguments: string): Command {
   return addCommonOptions(parent.command(nameAndArguments), true);
 }
 
-/** A subcommand that needs no cluster. */
+/** Adds a subcommand that does not connect to brokers. */
 export function localCommand(parent: Command, nameAndArguments: string): Command {
   return addCommonOptions(parent.command(nameAndArguments), false);
 }
 
-/** Lets the command ask before it destroys, and `--yes` answer. */
+/** Adds the `--yes` option, which skips the confirmation prompt. */
 export function destructive(command: Command): Command {
   return command.option('-y, --yes', 'do not ask');
 }
@@ -82,7 +84,7 @@ function addCommonOptions(command: Command, connects: boolean): Command {
   return connects ? addConnectionOptions(command) : command;
 }
 
-/** What every command that works on a cluster has. */
+/** Returns the output and connection options. */
 export function commonOptions(): readonly Option[] {
   return addCommonOptions(new Command(), true).options;
 }
@@ -93,10 +95,13 @@ type Run<Options> = (
   ...operands: never[]
 ) => Promise<ExitCode | void>;
 
-/** Makes the action of a command: prepares the context, runs, closes, and turns what was thrown into a message and an exit code. */
+/**
+ * Creates a commander action. The action builds the context, runs the command, closes the context, and
+ * converts a thrown error to a message and an exit code.
+ */
 export function runs<Options>(run: Run<Options>): (...all: unknown[]) => Promise<void> {
   return async (...all) => {
-    // commander's actions get: operands, options, command.
+    // commander passes the operands, then the options, then the command.
     const options = all.at(-2) as Options & CommonOptions;
     const operands = all.slice(0, -2) as never[];
     const context = new RunningCommand(options);
@@ -114,12 +119,12 @@ export function runs<Options>(run: Run<Options>): (...all: unknown[]) => Promise
   };
 }
 
-/** Ctrl-C at a question is a key that readline reads, not a signal. */
+/** At a prompt, readline reads Ctrl-C as a key and throws an AbortError. No signal is raised. */
 function isInterrupted(error: unknown): boolean {
   return error instanceof Error && error.name === 'AbortError';
 }
 
-/** Writes what went wrong; the exit code that goes with it. */
+/** Prints the error and returns the matching exit code. */
 export function report(
   error: unknown,
   terminal: Terminal,
@@ -131,7 +136,7 @@ export function report(
   return explained.exitCode;
 }
 
-/** For people as lines, for programs (-o json, -o yaml) as one line of JSON, which is YAML too. */
+/** Prints plain text, or one line of JSON (which is also valid YAML) with -o json and -o yaml. */
 function writeFailure(
   { message, code, hint, exitCode }: Explanation,
   terminal: Terminal,
@@ -146,7 +151,9 @@ function writeFailure(
   if (hint !== undefined) process.stderr.write(`        ${visibleLine(hint)}\n`);
 }
 
-/** What brokers and names of things say must not move the cursor, and a failure is one line. */
+/**
+ * Joins the text into one line and escapes control characters, so that untrusted text cannot move the cursor.
+ */
 function visibleLine(text: string): string {
   return visible(text.trim().replaceAll(/\s*\n\s*/g, ' '));
 }
@@ -227,7 +234,7 @@ class RunningCommand implements CommandContext {
 
   complain(error: unknown, what?: string): void {
     const explained = explain(error);
-    // What it is about stands in front: not behind as well.
+    // The subject is already the prefix, so remove it from the end of the message.
     const message =
       what === undefined ? explained.message : `${what}: ${explained.message.replace(` (${what})`, '')}`;
     writeFailure({ ...explained, message }, this.terminal, this.output.format);
@@ -245,7 +252,7 @@ class RunningCommand implements CommandContext {
       const answer = await lines.question(`${what} Go on? [y/N] `, { signal: this.signal });
       if (!/^y(?:es)?$/i.test(answer.trim())) throw usageFailure('Nothing was done.');
     } catch (error) {
-      // The shell's prompt does not belong behind the question.
+      // Start the shell's prompt on a new line.
       if (isInterrupted(error)) process.stderr.write('\n');
       throw error;
     } finally {

@@ -1,12 +1,11 @@
-// The command as a table: names, one line each, and where the code of each lies. `moldau --help` needs nothing else.
+// Types of the command table. `moldau --help` needs only this table and loads no command's code.
 
 import type { Command } from 'commander';
 
 export interface CommandLeaf {
   readonly summary: string;
-  /** Loads the code and adds the command, with its options, to `parent`. */
+  /** Loads the command's code and adds the command and its options to `parent`. */
   readonly add: (parent: Command) => Promise<void>;
-  /** Further names for it. */
   readonly aliases?: readonly string[];
 }
 

@@ -1,14 +1,16 @@
-// Failures as the person at the terminal reads them: what happened, where, what to do; and the exit code that goes with each.
+// Converts errors to what the user sees: a message, a hint on what to do, and an exit code.
 //
-// Must stay true: a stack trace is shown with --debug only; what went wrong is always on stderr, never in the output.
+// Invariants:
+// - Stack traces are printed only with --debug.
+// - Errors go to stderr, never to stdout.
 
 import { EXIT, type ExitCode } from './exit-code.ts';
 import { hintText } from './hint-text.ts';
 
-/** A failure of the command itself: its message is all that is to be said. */
+/** An expected failure of a command. Its message and hint are printed as they are. */
 export class CommandFailure extends Error {
   readonly exitCode: ExitCode;
-  /** What to do about it, as one sentence. */
+  /** One sentence on what the user should do. */
   readonly hint: string | undefined;
 
   constructor(exitCode: ExitCode, message: string, hint?: string) {
@@ -26,7 +28,10 @@ export function notFound(message: string, hint?: string): CommandFailure {
   return new CommandFailure(EXIT.notFound, message, hint);
 }
 
-/** What of a KafkaError is looked at. Told by its shape, so that a command that never connects does not load the client. */
+/**
+ * The fields of KafkaError used here. A structural check avoids loading the client in commands that never
+ * connect.
+ */
 interface KafkaErrorShape extends Error {
   readonly code: string;
   readonly retriable: boolean;
@@ -37,7 +42,6 @@ function isKafkaError(error: unknown): error is KafkaErrorShape {
   return error instanceof Error && 'code' in error && 'retriable' in error && typeof error.code === 'string';
 }
 
-/** Whether the client tries again after it. */
 export function isRetriable(error: unknown): boolean {
   return isKafkaError(error) && error.retriable;
 }
@@ -54,11 +58,11 @@ const UNREACHABLE_CODES = new Set([
   'SASL_AUTHENTICATION_FAILED',
   'UNSUPPORTED_SASL_MECHANISM',
   'BROKER_NOT_AVAILABLE',
-  // What answers there is no broker, or speaks TLS where the client does not.
+  // The peer is not a Kafka broker, or it uses TLS and the client does not.
   'PROTOCOL_ERROR',
 ]);
 
-/** What to do about an error that came without a hint of its own. */
+/** Fallback hints by error code, for errors that have no hint of their own. */
 const HINTS: Readonly<Record<string, string>> = {
   CONNECTION_FAILED: 'Is the broker running there? "moldau doctor" checks the way to it step by step.',
   CORRUPT_MESSAGE:
@@ -82,23 +86,23 @@ const HINTS: Readonly<Record<string, string>> = {
   UNSUPPORTED_BY_BROKER: 'The broker is too old for this; "moldau brokers list" shows what it is.',
 };
 
-/** Who may not do it cannot see the rules either, as a rule: somebody else has to. */
+/** A principal that is denied usually cannot change ACLs either, so the hint refers to an administrator. */
 function allowedBy(about: string): string {
   return `An administrator can allow it: moldau rules add USER may OPERATION ${about}.`;
 }
 
-/** Codes of errors that are the caller's: nothing was sent. */
+/** Error codes caused by invalid input. No request was sent. */
 const USAGE_CODES = new Set(['INVALID_ARGUMENT']);
 
 export interface Explanation {
   readonly message: string;
-  /** Kafka's or the client's name of it, where it has one. */
+  /** The Kafka or client error code, if any. */
   readonly code?: string;
   readonly hint: string | undefined;
   readonly exitCode: ExitCode;
 }
 
-/** What is to be said about anything that was thrown. */
+/** Converts any thrown value to a message, a hint and an exit code. */
 export function explain(error: unknown): Explanation {
   if (error instanceof CommandFailure) {
     return { message: error.message, hint: error.hint, exitCode: error.exitCode };
@@ -133,16 +137,16 @@ function explainKafkaError(error: KafkaErrorShape): Explanation {
       exitCode: EXIT.unreachable,
     };
   }
-  // The client's hint for it says only which id that was.
+  // The client's hint for TRANSACTIONAL_ID_NOT_FOUND only repeats the id.
   const own = error.hint === undefined || error.code === 'TRANSACTIONAL_ID_NOT_FOUND';
   const hint = own ? HINTS[error.code] : hintText(error.hint);
   return { message: withCause(error), code: error.code, hint, exitCode: exitCodeOf(error.code) };
 }
 
-/** What the client says when it waited for a connection in vain. */
+/** Matches the client's message for a timeout while waiting for a connection. */
 const NO_CONNECTION = /(?:found no connection|the cluster was not reached) within (\d+) ms/;
 
-/** The exit code of a Kafka error, by Kafka's or the client's name of it. */
+/** Maps a Kafka or client error code to an exit code. */
 export function exitCodeOf(code: string): ExitCode {
   if (NOT_FOUND_CODES.has(code)) return EXIT.notFound;
   if (UNREACHABLE_CODES.has(code)) return EXIT.unreachable;
@@ -150,16 +154,19 @@ export function exitCodeOf(code: string): ExitCode {
   return EXIT.failed;
 }
 
-/** A KafkaError's message without the hint at its end, which has a line of its own, and without the full stop between them. */
+/** Returns the message without its trailing hint and full stop. The hint is printed on its own line. */
 function withoutHint({ message, hint }: KafkaErrorShape): string {
   if (hint === undefined || !message.endsWith(` ${hint}`)) return message;
   return message.slice(0, -hint.length - 1).replace(/\.$/, '');
 }
 
-/** The system's own name of what is wrong, as messages of the client have it: `(ECONNREFUSED)`. */
+/** Matches a system error code in a client message, such as `(ECONNREFUSED)`. */
 const SYSTEM_CODE = /\((?:E[A-Z]{3,}|[A-Z0-9]+(?:_[A-Z0-9]+)+)(?:\/[A-Z_]+)?\)/;
 
-/** The innermost cause says which address refused, and why: it is shown unless the message has it already. */
+/**
+ * Appends the innermost cause, which names the address and the reason, unless the message already contains
+ * it.
+ */
 function withCause(error: KafkaErrorShape): string {
   const message = withoutHint(error);
   if (SYSTEM_CODE.test(message)) return message;
@@ -170,9 +177,9 @@ function withCause(error: KafkaErrorShape): string {
   }
   if (last === undefined) return message;
   const [why = ''] = (isKafkaError(last) ? withoutHint(last) : last.message).trim().split('\n');
-  // Node's words for what the client has said in plainer ones.
+  // The client's message already explains this Node.js error in plainer words.
   if (why.includes('before secure TLS connection was established')) return message;
-  // Without its code and place, which the message has too.
+  // Strip the error code and the broker address, which the message also contains.
   const core = why.replace(/^[A-Z_]+: /, '').replace(/ \([^)]*\)$/, '');
   return core === '' || message.includes(core) ? message : `${message} Because: ${why}`;
 }

@@ -1,9 +1,14 @@
-// The options that every command that talks to a cluster has, and what they mean together with the environment and the profiles:
+// The connection options of all commands, and how they combine with the environment and the profiles. Brokers
+// are chosen in this order:
 //
-//   --brokers > --profile > MOLDAU_BROKERS > MOLDAU_PROFILE > the profile in use > localhost:9092
+//   --brokers > --profile > MOLDAU_BROKERS > MOLDAU_PROFILE > the default profile > localhost:9092
 //
-// Single options (--tls-ca, --sasl-user, …) go over what the profile says. Must stay true: a profile's user and password are sent to its
-// own brokers only, or where both --brokers and --profile say so; no password is printed.
+// Individual options (--tls-ca, --sasl-user, …) override the profile.
+//
+// Invariants:
+// - A profile's credentials are sent only to that profile's brokers, unless both --brokers and --profile are
+//   given.
+// - Passwords are never printed.
 
 import { readFileSync } from 'node:fs';
 import { InvalidArgumentError, Option, type Command } from 'commander';
@@ -20,7 +25,7 @@ export type SaslMechanism = (typeof SASL_MECHANISMS)[number];
 const DEFAULT_TIMEOUT = 30_000;
 const GROUP = 'Connection options:';
 
-/** As commander gives them; all may be missing. */
+/** The connection options as commander parses them. */
 export interface ConnectionOptions {
   readonly brokers?: readonly string[];
   readonly profile?: string;
@@ -77,7 +82,7 @@ function parseBrokers(text: string, all: readonly string[] = []): string[] {
   return brokers;
 }
 
-/** What is wrong with these addresses, as a sentence. */
+/** Returns an error message if the list is empty or an address is invalid. */
 function problemOf(brokers: readonly string[]): string | undefined {
   const wrong = brokers.find((broker) => {
     const [, port] = /^(?:\[[^\]]+\]|[^:\s]+):(\d{1,5})$/.exec(broker) ?? [];
@@ -88,7 +93,7 @@ function problemOf(brokers: readonly string[]): string | undefined {
   return brokers.length === 0 ? 'It names no broker; localhost:9092 would be one.' : undefined;
 }
 
-/** Kafka's port where none is said. */
+/** Appends the default Kafka port if the address has none. */
 export function withPort(broker: string): string {
   return /:\d+$/.test(broker.replace(/^\[[^\]]*\]/, '')) ? broker : `${broker}:9092`;
 }
@@ -99,10 +104,10 @@ function parseMechanism(text: string): SaslMechanism {
   return mechanism;
 }
 
-/** Everything that is needed to connect, with nothing left to be read. */
+/** The fully resolved connection config, with certificate files already read. */
 export interface ConnectionSettings {
   readonly brokers: readonly string[];
-  /** Where they come from, for messages. */
+  /** Where `brokers` came from, for use in messages. */
   readonly source: string;
   readonly clientId: string;
   readonly timeout: number;
@@ -121,7 +126,7 @@ export interface TlsSettings {
 export interface SaslSettings {
   readonly mechanism: SaslMechanism;
   readonly username: string;
-  /** Read anew at every log-in, so that a token in a file can be renewed. */
+  /** Returns the password or token. It is called for each authentication, so a token file can be rotated. */
   readonly secret: () => string;
 }
 

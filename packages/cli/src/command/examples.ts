@@ -1,6 +1,7 @@
-// What a command's help shows of its use, for commands whose code adds no help of its own. commands.test.ts demands an example of each.
+// Usage examples for commands that do not add their own help text. commands.test.ts requires one for every
+// command.
 
-/** By area and command. */
+/** Keyed by command path, such as "topics list". */
 export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   serve: [
     'moldau serve --secure',
@@ -113,7 +114,7 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** For the end of a help text. */
+/** Formats a command's examples for the end of its help. Returns undefined if it has none. */
 export function examplesText(name: string): string | undefined {
   const examples = EXAMPLES[name];
   if (examples === undefined) return undefined;

@@ -1,21 +1,21 @@
-// How the command ends, as numbers that scripts can rely on. docs/command.md has the same table for users.
+// Exit codes that scripts can rely on. docs/reference/cli.md has the same table for users.
 
 export const EXIT = {
-  /** Done, all of it. */
+  /** Everything succeeded. */
   ok: 0,
-  /** Refused or failed; what is wrong has been said on stderr. */
+  /** The operation failed or was rejected. The error is on stderr. */
   failed: 1,
-  /** Wrong arguments, options, profile or file: nothing was tried. What `--yes` would have allowed counts too. */
+  /** Invalid arguments, options, profile or input file, or a missing `--yes`. Nothing was attempted. */
   usage: 2,
-  /** The topic, group, profile or other thing that was named does not exist. */
+  /** The named topic, group, profile or other resource does not exist. */
   notFound: 3,
-  /** Some of what was asked for is done and some failed; stderr says which. */
+  /** Some items succeeded and some failed. stderr lists the failures. */
   partly: 4,
-  /** No broker could be reached, or none let this user in. */
+  /** No broker was reachable, or authentication failed. */
   unreachable: 5,
-  /** With `--exit-code`: there are differences, such as a plan with changes. */
+  /** With `--exit-code`: differences were found, such as a plan with changes. */
   different: 6,
-  /** Ended by Ctrl-C: 128 + SIGINT, as shells do. */
+  /** Interrupted by Ctrl-C (128 + SIGINT, by shell convention). */
   interrupted: 130,
 } as const;
 

@@ -23,7 +23,7 @@ const WORKS = [
   'produce x --broker-list host:9092',
 ];
 
-/** What is typed, and what is said to be right. */
+/** Maps a typed command line to the expected suggestion. */
 const MEANT: Readonly<Record<string, string>> = {
   // kafka-topics.sh
   'topics --bootstrap-server h:1 --list': 'topics list --bootstrap-server h:1',

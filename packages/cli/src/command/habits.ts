@@ -1,7 +1,10 @@
-// What people type who come from Kafka's own scripts, rpk, kcat, docker or kubectl, and what it is called here. Asked only after a command line was refused.
+// Suggests the `moldau` equivalent of a command line in the style of Kafka's scripts, rpk, kcat, docker or
+// kubectl. It runs only after parsing has failed.
 //
-// The command line as one text is rewritten from the first row to the last: first the command, then its options.
-// Must stay true: what comes out is a command line that is understood, and does no more than what was meant.
+// The rewrite rules are applied to the whole command line in order: first the command rules, then the option
+// rules.
+//
+// Invariant: a suggestion is a valid command line and does no more than the user intended.
 
 type Habit = readonly [theirs: RegExp, ours: string];
 
@@ -29,7 +32,7 @@ const COMMANDS: readonly Habit[] = [
   [/^(-.*|)-C(?= |$)/, 'consume $1'],
   [/^(-.*|)-P(?= |$)/, 'produce $1'],
   [/^(-.*|)-G (\S+)/, 'consume $1-g $2'],
-  // Kafka's scripts: so is it there.
+  // Kafka's scripts: the subcommand is an option, too.
   [/^topics?(.*) --alter(?=.* --partitions )/, 'topics add-partitions$1'],
   [/^(topic|group|acl)s?(.*) --(list|create|describe|delete|alter|add|remove)(?= |$)/, '$1s $3$2'],
   [/^topics describe$/, 'topics list'],
@@ -73,7 +76,7 @@ const OPTIONS: readonly Habit[] = [
   [/^(produce .*)--property key\.separator=/, '$1-K '],
 ];
 
-/** The command line that was meant, where it is a habit that is known. */
+/** Returns the equivalent `moldau` command line, or undefined if no rule matches. */
 export function whatWasMeant(argv: readonly string[]): string | undefined {
   const typed = argv.map((word) => (/\s/.test(word) ? JSON.stringify(word) : word)).join(' ');
   const spaced = typed.replaceAll(/(^| )(--[a-z.-]+)=/g, '$1$2 ');

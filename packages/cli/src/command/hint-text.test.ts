@@ -7,7 +7,7 @@ import { hintText } from './hint-text.ts';
 
 const CONNECTION = fileURLToPath(new URL('../../../client/src/connection', import.meta.url));
 
-/** Every string that speaks of an option of `connect` in back quotes. */
+/** Returns every string in the client's connection code that mentions a backquoted `tls` or `sasl` option. */
 function hintsOfTheLibrary(): string[] {
   return (
     readdirSync(CONNECTION, { recursive: true, encoding: 'utf8' })
@@ -17,7 +17,7 @@ function hintsOfTheLibrary(): string[] {
       .flatMap((line) => line.match(/'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"/g) ?? [])
       .map((literal) => literal.slice(1, -1))
       .filter((text) => /`(?:tls|sasl)\b/.test(text))
-      // What begins with an option is about a wrong type of it, which the command never gives.
+      // These messages report options of the wrong type, which the CLI never passes.
       .filter((text) => !text.startsWith('`'))
   );
 }

@@ -1,7 +1,7 @@
-// The client library's hints, said with the command's options: who types `moldau` has no `tls: { ca }` to set, but `--tls-ca`.
+// Translates the client library's hints to CLI flags. For example, `tls: { ca }` becomes `--tls-ca`.
 //
-// Must stay true: every word in back quotes that a hint of connecting and logging in may have is here; hint-text.test.ts reads them from the
-// library's sources.
+// Invariant: every backquoted option in the library's connection and authentication hints has an entry here.
+// hint-text.test.ts checks this against the library's source.
 
 const WORDS: readonly (readonly [string, string])[] = [
   [
@@ -38,7 +38,7 @@ const WORDS: readonly (readonly [string, string])[] = [
   ['`sasl`', '--sasl and --sasl-user'],
 ];
 
-/** The hint as the command would give it. */
+/** Replaces library option names in a hint with CLI flags. */
 export function hintText(hint: string): string {
   let text = hint;
   for (const [library, command] of WORDS) text = text.replaceAll(library, command);

@@ -1,11 +1,12 @@
-// The client as the command's options want it. The only file that turns the command's settings into the library's.
+// Converts the CLI's connection config to the client library's options.
 //
-// Every command loads the part of the client that it needs: administration does not wait for producers and consumers to be loaded.
+// This file does not import the client itself. Each command loads only the part that it needs, so admin
+// commands do not load the producer or the consumer.
 
 import type { ConnectOptions } from '@moldau/client/kafka.ts';
 import type { ConnectionSettings, SaslSettings } from './connection-options.ts';
 
-/** Connecting to one broker never takes longer than this, in ms. */
+/** Upper bound for the connect timeout, in ms. */
 const CONNECT_TIMEOUT_MS = 10_000;
 
 export function connectOptions(settings: ConnectionSettings): ConnectOptions {

@@ -1,8 +1,11 @@
-// What other tools call an option of ours: understood, but not shown by help and completion.
+// Option aliases. They are accepted, but hidden from help and completion.
 
 import { Option } from 'commander';
 
-/** `name` sets the value that the option with this attribute (`partitions` of `--partitions`) has. */
+/**
+ * Creates a hidden option `name` that sets the same attribute as another option, such as `partitions` for
+ * `--partitions`.
+ */
 export function otherName<T>(name: string, attribute: string, parse: (text: string, before: T) => T): Option {
   return new OtherName(name, attribute).argParser(parse).hideHelp();
 }

@@ -1,18 +1,20 @@
-// Commands about several things, each of which may fail alone: those done are shown, those failed complained about, and the exit code
-// says how it went.
+// Helpers for commands that act on several items, each of which can fail independently.
 
 import type { Results } from '@moldau/client/admin/core/results.ts';
 import type { CommandContext } from './client-command.ts';
 import { explain } from './command-failure.ts';
 import { EXIT, type ExitCode } from './exit-code.ts';
 
-/** All done: ok. None done: what the first failure says. Some: partly. */
+/**
+ * Returns EXIT.ok if nothing failed, EXIT.partial if some items failed, and the first error's exit code if
+ * all failed.
+ */
 export function exitCodeFor(done: number, errors: readonly unknown[]): ExitCode {
   if (errors.length === 0) return EXIT.ok;
   return done > 0 ? EXIT.partly : explain(errors[0]).exitCode;
 }
 
-/** Complains about each that failed, and gives those that did not. */
+/** Reports each failed item on stderr and returns the successful ones with the overall exit code. */
 export function succeeded<Item, Value>(
   context: CommandContext,
   results: Results<Item, Value>,

@@ -1,4 +1,5 @@
-// Builds the argument parser of what was asked for, and of nothing else: of all other commands only name and summary are there.
+// Builds the argument parser. Only the requested command is loaded; all others are stubs with a name and a
+// summary.
 //
 //   moldau topics list -o json
 //          │      └── its code is loaded and its options are added
@@ -11,7 +12,7 @@ import { EXIT } from './exit-code.ts';
 
 export type CommandTable = Readonly<Record<string, CommandEntry>>;
 
-/** The parser for these arguments (without node and script). */
+/** Builds the parser for `argv`, which excludes the node executable and the script path. */
 export async function programFor(
   table: CommandTable,
   argv: readonly string[],
@@ -36,7 +37,7 @@ export async function programFor(
   return program;
 }
 
-/** The parser with everything loaded, for completion and for checks of the documentation. */
+/** Builds the parser with every command loaded, for completion and documentation checks. */
 export async function wholeProgram(table: CommandTable): Promise<Command> {
   const program = styled(new Command('moldau'));
   for (const [name, entry] of Object.entries(table)) {
@@ -46,12 +47,12 @@ export async function wholeProgram(table: CommandTable): Promise<Command> {
   return program;
 }
 
-/** `moldau help topics list` is `moldau topics list --help`. */
+/** Rewrites `moldau help topics list` to `moldau topics list --help`. */
 export function helpFirst(argv: readonly string[]): readonly string[] {
   return argv[0] === 'help' ? [...argv.slice(1).filter((word) => !word.startsWith('-')), '--help'] : argv;
 }
 
-/** Options that all commands have may stand in front of the command too: `moldau -b host topics list`. */
+/** Moves common options after the command name, so that `moldau -b host topics list` works. */
 export async function commandFirst(table: CommandTable, argv: readonly string[]): Promise<readonly string[]> {
   const names: string[] = [];
   const options: string[] = [];
@@ -79,7 +80,10 @@ export async function commandFirst(table: CommandTable, argv: readonly string[])
   return [...names, ...options, ...argv.slice(at)];
 }
 
-/** Parses and runs. Wrong arguments end with EXIT.usage; help and version are no mistake. */
+/**
+ * Parses the arguments and runs the command. Invalid arguments set EXIT.usage; --help and --version set
+ * EXIT.ok.
+ */
 export async function runProgram(
   table: CommandTable,
   given: readonly string[],
@@ -93,7 +97,7 @@ export async function runProgram(
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
     process.exitCode = error.exitCode === 0 ? EXIT.ok : EXIT.usage;
-    // An area without a command shows its help, which says it all.
+    // A command group without a subcommand has already printed its help.
     if (error.exitCode === 0 || error.code === 'commander.help') return;
     const { whatWasMeant } = await import('./habits.ts');
     const meant = whatWasMeant(argv);
@@ -131,7 +135,7 @@ async function addLeaf(parent: Command, name: string, leaf: CommandLeaf): Promis
     command.description(`${leaf.summary[0]!.toUpperCase()}${leaf.summary.slice(1)}.`);
 }
 
-/** Help shows options in the order in which they were added: what the command is about comes before what all commands have. */
+/** Sorts the command's own options before the common ones, because help lists options in array order. */
 function ownOptionsFirst(command: Command): void {
   const isCommon = (option: Option): number => (option.helpGroupHeading === undefined ? 0 : 1);
   (command.options as Option[]).sort((a, b) => isCommon(a) - isCommon(b));
@@ -160,12 +164,12 @@ function styled(command: Command): Command {
     .configureHelp({
       helpWidth: Math.min(process.stdout.columns ?? 100, 100),
       styleTitle: (text) => styleTitle(text),
-      // Aliases make the list of commands hard to read; completion and the command's own help know them.
+      // Omit aliases from the command list to keep it readable.
       subcommandTerm: (sub) => sub.name(),
     });
 }
 
-/** commander takes colours away by itself where there is no terminal or NO_COLOR is set. */
+/** commander strips the escape codes if there is no terminal or NO_COLOR is set. */
 function styleTitle(text: string): string {
   return `\u001b[1m${text}\u001b[22m`;
 }

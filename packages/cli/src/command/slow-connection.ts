@@ -1,20 +1,22 @@
-// Says early why nothing happens: a connection that fails is tried again until the time is up, and nobody should wait half a minute, or two,
-// to read that the broker does not run, or that it tells its clients an address that leads nowhere from here.
+// Reports connection failures early. The client retries a failed connection until its timeout, so the user
+// would otherwise wait 30 s or more to learn that the broker is down or advertises an unreachable address.
 //
-//   an address:   failed, to be tried again ──> (a second) ──> note, once     connected ──> never a note
+//   per address:   retriable failure ──> (after 1 s) ──> one note     connected ──> no note
 //
-// Must stay true: it says something only about an address that has never been reached, once; about few addresses, however many there are.
+// Invariants:
+// - Only addresses that were never reached are reported, each at most once.
+// - At most MAX_NOTES addresses are reported.
 
 import { connectionChannel, type ConnectionMessage } from '@moldau/client/diagnostics/channels.ts';
 import { explain, isRetriable } from './command-failure.ts';
 
-/** Brokers that start together with the command have this long before anything is said, in ms. */
+/** Grace period for brokers that start at the same time as the command, in ms. */
 export const QUIET_MS = 1000;
 
-/** More brokers than that are not there for the same reason. */
+/** Further brokers are probably unreachable for the same reason. */
 const MOST_NOTES = 3;
 
-/** @returns stops watching */
+/** @returns a function that stops watching */
 export function watchFirstConnections(
   note: (text: string) => void,
   settings: { readonly brokers: readonly string[]; readonly timeout: number },

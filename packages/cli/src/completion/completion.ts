@@ -1,4 +1,5 @@
-// `moldau completion bash|zsh|fish`: scripts that ask the command itself what could come next, so that they never grow old.
+// `moldau completion bash|zsh|fish`: prints a completion script. The script calls the CLI for candidates, so
+// it never goes out of date.
 //
 //   shell ──TAB──> moldau completion --words -- topics de ──> describe, delete ──> shell
 

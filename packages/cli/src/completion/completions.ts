@@ -1,6 +1,9 @@
-// What could come next on a command line that is being typed: commands, options, their values, names of topics, groups and profiles.
+// Computes completion candidates for a partial command line: commands, options, option values, and the names
+// of topics, groups and profiles.
 //
-// Must stay true: it is quick (the broker gets NAMES_TIMEOUT_MS to answer) and never complains: what is not known is not offered.
+// Invariants:
+// - Completion is fast. The broker has NAMES_TIMEOUT_MS to respond.
+// - Completion never prints an error. If a lookup fails, there are no candidates.
 
 import type { Command, Option } from 'commander';
 import { COMMANDS } from '../commands.ts';
@@ -8,7 +11,7 @@ import { connectionSettings, PROCESS_SOURCE, type ConnectionOptions } from '../c
 import { programFor } from '../command/program.ts';
 import { readProfiles } from '../profile/profile-store.ts';
 
-/** ms that a broker may take to tell names. */
+/** Timeout for fetching topic or group names, in ms. */
 const NAMES_TIMEOUT_MS = 800;
 
 export interface Completion {
@@ -16,7 +19,7 @@ export interface Completion {
   readonly summary: string;
 }
 
-/** `words`: those typed behind `moldau`; the last is the one being typed, maybe empty. */
+/** @param words the words after `moldau`. The last one is being typed and may be empty. */
 export async function completions(words: readonly string[]): Promise<readonly Completion[]> {
   const current = words.at(-1) ?? '';
   const typed = current === '=' ? '' : current;
@@ -27,7 +30,7 @@ export async function completions(words: readonly string[]): Promise<readonly Co
   return found.filter(({ word }) => word.startsWith(typed));
 }
 
-/** `moldau help topics` goes on as `moldau topics` does. */
+/** `moldau help topics` completes like `moldau topics`. */
 function withoutHelp(words: readonly string[]): readonly string[] {
   return words[0] === 'help' ? words.slice(1) : words;
 }
@@ -52,7 +55,7 @@ function walk(program: Command, words: readonly string[]): Walked {
       last = undefined;
       continue;
     }
-    // bash takes words apart at "=": --output, =, json.
+    // bash splits words at "=": --output, =, json.
     if (word.startsWith('-')) {
       const option = command.options.find(({ short, long }) => short === word || long === word);
       if (option !== undefined && (option.required || option.optional)) last = option;
@@ -76,7 +79,7 @@ async function offers(
     if (last.argChoices !== undefined) return last.argChoices.map((word) => ({ word, summary: '' }));
     return valuesOf(last.attributeName(), command, options);
   }
-  // --output=js: the shell wants the whole word back, but for bash, which sends and takes the part behind "=".
+  // For --output=js, zsh and fish expect the whole word. bash sends and expects only the part after "=".
   const [, long, begun] = /^(--[a-z-]+)=(.*)$/.exec(typed) ?? [];
   const option = command.options.find((each) => each.long === long);
   if (option !== undefined && begun !== undefined) {
@@ -111,7 +114,7 @@ async function offers(
   return argument.argChoices?.map((word) => ({ word, summary: '' })) ?? [];
 }
 
-/** Words that an option takes beside what cannot be listed, such as offsets and times. */
+/** Keywords that these options accept in addition to offsets and timestamps. */
 const PLACES: Readonly<Record<string, readonly string[]>> = {
   from: ['earliest', 'latest'],
   to: ['earliest', 'latest', 'offset:', 'shift:-', 'file:'],

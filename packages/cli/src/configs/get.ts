@@ -1,4 +1,5 @@
-// `moldau configs get`: settings of one topic, broker, group or client metrics subscription; those set by somebody, or all.
+// `moldau configs get`: shows the overridden configs, or all configs, of a topic, broker, group or client
+// metrics subscription.
 
 import type { Command } from 'commander';
 import type { ConfigEntry } from '@moldau/client/admin/configs/describe-configs.ts';
@@ -47,7 +48,7 @@ function settingsTable(entries: readonly ConfigEntry[], empty: string): TableVie
   };
 }
 
-/** A setting with a paragraph about it: in a column there is no room for one. */
+/** Formats a config with its documentation as a paragraph, which would not fit in a table column. */
 function withMeaning(entry: ConfigEntry, terminal: Terminal): string {
   const head = `${terminal.style('bold', entry.name)} = ${visible(valueText(entry) ?? '')}  (${sourceText(entry)})`;
   const meaning = visible((entry.documentation ?? '').replaceAll(/<[^>]+>/g, ' ').replaceAll(/\s+/g, ' '));

@@ -1,5 +1,5 @@
-// What settings are about, as the command line names it: `topic orders`, `broker 1`, `brokers` (the default of all), `group billing`,
-// `client-metrics slow-clients`, `broker-logger 1`.
+// Parses the config resource of a command line: `topic orders`, `broker 1`, `brokers` (the cluster-wide
+// default), `group billing`, `client-metrics slow-clients` or `broker-logger 1`.
 
 import { Argument, type Command } from 'commander';
 import { RESOURCE_TYPES, type ConfigResource } from '@moldau/client/admin/configs/resource.ts';

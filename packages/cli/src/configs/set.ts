@@ -19,7 +19,7 @@ export function addConfigsSet(parent: Command): void {
     .action(
       runs<{ append?: Record<string, string>; subtract?: Record<string, string>; dryRun?: boolean }>(
         async (context, options, type: string, given: string | undefined, rest: string[]) => {
-          // Where there is no name ("brokers"), the word in its place is a setting already.
+          // "brokers" takes no name, so the second operand is already a config.
           const named = type !== 'brokers';
           const words = named || given === undefined || given === '' ? rest : [given, ...rest];
           const set = words.reduce<Record<string, string>>((all, word) => pair(word, all), {});

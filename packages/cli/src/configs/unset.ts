@@ -1,4 +1,4 @@
-// `moldau configs unset`: settings get their defaults back.
+// `moldau configs unset`: resets configs to their defaults.
 
 import type { Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';

@@ -1,4 +1,4 @@
-// `moldau connect apply shop.yaml`: the connectors of a file, given to a running worker: new ones are made, others get these settings.
+// `moldau connect apply shop.yaml`: creates or updates the connectors of a file on a running worker.
 
 import type { Command } from 'commander';
 import { runs } from '../command/client-command.ts';
@@ -26,7 +26,7 @@ export function addConnectApply(parent: Command): void {
     );
 }
 
-/** Lists have commas, as everywhere in Kafka Connect. */
+/** Converts lists to comma-separated strings, as Kafka Connect expects. */
 function textsOf(settings: Readonly<Record<string, unknown>>): Readonly<Record<string, unknown>> {
   return Object.fromEntries(
     Object.entries(settings).map(([name, value]) => [name, Array.isArray(value) ? value.join(',') : value]),

@@ -4,12 +4,12 @@
 //     archive:
 //       connector.class: files
 //       topics: clicks
-//       folder: ./archive
+//       directory: ./archive
 //
-// It also reads one connector in any form that Kafka Connect's tools use: `{ "name": ..., "config": { ... } }`, a bare
-// config object, or a .properties file.
+// It also reads one connector in any form that Kafka Connect's tools use: `{ "name": ..., "config": { ... }
+// }`, a bare config object, or a .properties file.
 //
-// Invariants: a scalar keeps its text. YAML would otherwise turn the password `007` into `7`.
+// Invariant: a scalar keeps its text. YAML would otherwise turn the password `007` into `7`.
 
 import { readFileSync } from 'node:fs';
 import { parse as parsePath } from 'node:path';
@@ -18,7 +18,7 @@ import { parseProperties } from '@moldau/primitives/properties.ts';
 import { parse } from 'yaml';
 import { usageFailure } from '../command/command-failure.ts';
 
-/** Names to settings, of a file or, for `-`, standard input. @throws CommandFailure */
+/** Returns the configs by connector name. The file name `-` means standard input. @throws CommandFailure */
 export function readConnectFile(file: string): Readonly<Record<string, GivenSettings>> {
   let text: string;
   try {

@@ -1,4 +1,4 @@
-// `moldau connect run shop.yaml`: the connectors of a file, in this process, until Ctrl-C.
+// `moldau connect run shop.yaml`: runs the connectors of a file in this process until Ctrl-C.
 
 import { dirname, resolve } from 'node:path';
 import type { Command } from 'commander';
@@ -31,7 +31,8 @@ export function addConnectRun(parent: Command): void {
         };
         let running: RunningConnectors;
         try {
-          // Before anything is connected; what is passed over is told once.
+          // Validate before connecting. Without --check, warnings are muted here because runConnectors() logs
+          // them again.
           await checkConnectors({ ...settings, ...(options.check === true ? {} : { tell: () => {} }) });
           if (options.check === true) {
             context.note(`${file}: all settings are right.`);

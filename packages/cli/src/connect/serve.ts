@@ -1,4 +1,4 @@
-// `moldau connect serve`: a worker that shares connectors with others of its group, and has Kafka Connect's REST interface.
+// `moldau connect serve`: runs a distributed worker that serves the Kafka Connect REST API.
 
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';

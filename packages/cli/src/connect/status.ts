@@ -1,4 +1,4 @@
-// `moldau connect status`: connectors of a running worker, and how they are.
+// `moldau connect status`: shows the state of a running worker's connectors and tasks.
 
 import type { Command } from 'commander';
 import { runs } from '../command/client-command.ts';

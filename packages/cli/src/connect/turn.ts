@@ -1,4 +1,5 @@
-// `moldau connect pause`, `resume`, `stop`, `restart` and `delete`: what is done to connectors of a running worker by their names.
+// `moldau connect pause`, `resume`, `stop`, `restart` and `delete`: lifecycle actions on the connectors of a
+// running worker.
 
 import type { Command } from 'commander';
 import { destructive, runs } from '../command/client-command.ts';

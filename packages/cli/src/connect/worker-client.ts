@@ -1,4 +1,4 @@
-// What the commands for a running worker have in common: where it is, and what it says. Any worker of Kafka Connect's REST interface will do.
+// A small client for the Kafka Connect REST API. It works with Moldau workers and Kafka Connect workers.
 
 import type { Command } from 'commander';
 import { localCommand } from '../command/client-command.ts';
@@ -11,7 +11,7 @@ export interface WorkerOptions {
 
 const TIMEOUT_MS = 90_000;
 
-/** A subcommand for what runs already. */
+/** Adds a subcommand with the --worker option. */
 export function workerCommand(parent: Command, nameAndArguments: string): Command {
   return localCommand(parent, nameAndArguments).option(
     '-w, --worker <url>',
@@ -32,12 +32,12 @@ export class WorkerClient {
     this.#signal = signal;
   }
 
-  /** About one connector. @throws CommandFailure */
+  /** Sends a request to /connectors/NAME followed by `path`. @throws CommandFailure */
   ask(method: string, name: string, path = '', body?: unknown): Promise<unknown> {
     return this.call(method, `/connectors/${encodeURIComponent(name)}${path}`, body);
   }
 
-  /** @throws CommandFailure with what the worker says */
+  /** @throws CommandFailure with the worker's error message */
   async call(method: string, path: string, body?: unknown): Promise<unknown> {
     let answer: Response;
     try {

@@ -1,6 +1,7 @@
-// `moldau consume`: reads records of topics, from a place on, to the end or as they come, alone or as a member of a group.
+// `moldau consume`: reads records from a start position, up to the current end or continuously, with or
+// without a consumer group.
 //
-//   topics, patterns ──> partitions with the offset to begin ──> consumer ──> filter ──> printer ──> standard output
+//   topics, patterns ──> partitions and start offsets ──> consumer ──> filter ──> printer ──> stdout
 
 import { Option, type Command } from 'commander';
 import type { ConsumerRecord } from '@moldau/client';
@@ -84,7 +85,7 @@ export function addConsume(parent: Command): void {
 
 interface Opened {
   readonly consumer: Consumer;
-  /** Where each partition ends now, by `topic partition`. */
+  /** The end offset of each partition at startup, keyed by `topic partition`. */
   readonly ends: ReadonlyMap<string, number>;
 }
 
@@ -122,12 +123,13 @@ async function consume(
       if (done !== undefined) consumer.processed(done);
       if (printed === options.count) break;
       const beyond = batch.records.find(({ offset }) => offset >= end);
-      // What came since is for whoever reads next: asked for another batch, the consumer would take it as processed.
+      // Leave records produced since startup for the next run. Requesting another batch would mark them as
+      // processed.
       if (beyond !== undefined) {
         consumer.pause([batch]);
         consumer.seek(batch, beyond.offset);
       }
-      // Whoever follows wants to see a record when it comes.
+      // When following a topic, print each record as soon as it arrives.
       if (options.exit !== true || context.terminal.interactive) await context.output.flush();
       stalls.wentOn();
     }
@@ -171,7 +173,7 @@ async function open(
   const latest = await list('latest');
   const ends = new Map(chosen.map(({ topic, partition }, at) => [`${topic} ${partition}`, latest[at]!]));
   const kafka = await context.kafka();
-  // Whoever ends soon does not wait long for a fetch that finds nothing more.
+  // A short run should not wait long for an empty fetch.
   const fetch = options.exit === true || options.count !== undefined ? { maxWait: SHORT_WAIT_MS } : {};
   if (options.group !== undefined) {
     const patterns = given.map((text) => (isPattern(text) ? patternOf(text) : text));

@@ -1,21 +1,21 @@
-// Whether `consume --exit` has read everything that was there when it began: by positions, since markers and compacted records never come as records.
+// Detects when `consume --exit` has read everything that existed at startup. It compares consumer positions,
+// because transaction markers and compacted offsets are never delivered as records.
 //
-// A member of a group may be told its partitions some time after it has joined, or one after the other. Where it is at the end of fewer than there are, it
-// waits a while: those that do not come by then belong to other members.
+// A group member may receive its assignment late or incrementally. If it has finished fewer partitions than
+// exist, it waits for ASSIGNMENT_WAIT_MS. Partitions that are not assigned by then belong to other members.
 
 import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
 
-/** ms */
 const WAIT_FOR_PARTITIONS = 3_000;
 
 export class EndWatch {
   readonly #consumer: Pick<Consumer, 'assignment' | 'status' | 'position'>;
   readonly #ends: ReadonlyMap<string, number>;
   readonly #group: boolean;
-  /** Since when it has been at the end of all that it has. */
+  /** When the consumer reached the end of all its assigned partitions. */
   #since: number | undefined;
 
-  /** `ends`: by `topic partition`. */
+  /** @param endOffsets keyed by `topic partition` */
   constructor(
     consumer: Pick<Consumer, 'assignment' | 'status' | 'position'>,
     ends: ReadonlyMap<string, number>,
@@ -26,7 +26,7 @@ export class EndWatch {
     this.#group = group;
   }
 
-  /** To be asked again and again; `now` in ms. */
+  /** Call this periodically with the current time in ms. */
   isOver(now: number): boolean {
     const { assignment, status } = this.#consumer;
     const joined = !this.#group || status.state === 'running';
@@ -44,10 +44,9 @@ export class EndWatch {
   }
 }
 
-/** How often it is looked whether the end is reached, in ms. */
 const LOOK_EVERY_MS = 25;
 
-/** A signal that is aborted when the watch says so. Disposing of it stops looking. */
+/** Returns a signal that aborts when `watch` is finished. Dispose the result to stop polling. */
 export function endSignal(watch: EndWatch): Disposable & { readonly signal: AbortSignal } {
   const end = new AbortController();
   const timer = setInterval(() => {

@@ -1,19 +1,22 @@
-// Notices that nobody reads our output any more (`moldau consume orders | head -2`). Node hears of that only when it writes, on a quiet topic never. GNU's tail looks at
-// its output while it waits, so one gets ours, and nothing to read. Where tail is another one, or none, the next record ends the command.
+// Detects that the reader of stdout has closed the pipe, as in `moldau consume orders | head -2`.
+//
+// Node.js notices only on the next write, which may never happen on an idle topic. GNU tail polls its output
+// while it waits, so we start one on our stdout with nothing to read. Without GNU tail, the command exits on
+// the next record.
 import { spawn } from 'node:child_process';
 import { fstatSync } from 'node:fs';
 
 const STDOUT = 1;
 
 export interface GoneReader extends Disposable {
-  /** Aborted when the reader has gone. */
+  /** Aborted when the reader closes the pipe. */
   readonly signal: AbortSignal;
 }
 
 export function watchReader(): GoneReader {
   const gone = new AbortController();
   if (!fstatSync(STDOUT).isFIFO()) return { signal: gone.signal, [Symbol.dispose]: () => {} };
-  // Ends with us, however we end.
+  // --pid makes tail exit when this process exits.
   const tail = spawn('tail', [`--pid=${process.pid}`, '-f', '/dev/null'], {
     stdio: ['ignore', 'inherit', 'ignore'],
   });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startsOfLast, type ReadOffsets } from './last-records.ts';
 
-/** Reads partitions that have records at these offsets only. */
+/** Simulates partitions that have records at exactly these offsets. */
 function reader(...records: readonly (readonly number[])[]): { read: ReadOffsets; asked: number } {
   const source = {
     asked: 0,

@@ -1,15 +1,18 @@
-// Where the last n records of partitions begin, for `consume --last n`. Offsets do not tell: markers of transactions have some, and compaction leaves gaps.
-// So it is read from the end backwards, in steps that grow, until there are enough.
+// Finds the start offsets for `consume --last n`. Subtracting n from the end offset is not enough, because
+// transaction markers occupy offsets and compaction leaves gaps. This reads backwards from the end in growing
+// steps until it has found enough records.
 
 export interface Stretch {
   readonly topic: string;
   readonly partition: number;
   readonly start: number;
-  /** Behind the last offset. */
+  /** Exclusive. */
   readonly end: number;
 }
 
-/** The offsets of the last `count` records of each stretch, or of all it has, oldest first. */
+/**
+ * Returns the offsets of the last `count` records of each range (fewer if it has fewer), in ascending order.
+ */
 export type ReadOffsets = (
   stretches: readonly Stretch[],
   count: number,
@@ -17,7 +20,7 @@ export type ReadOffsets = (
 
 const GROWTH = 4;
 
-/** For each partition the offset to begin with. */
+/** Returns, for each partition, the offset from which a consumer reads the last `count` records. */
 export async function startsOfLast(
   partitions: readonly Stretch[],
   count: number,

@@ -1,13 +1,12 @@
-// Which offsets of a stretch of partitions have records that a consumer gets.
-
 import type { Kafka } from '@moldau/client/kafka.ts';
 import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
 import { EndWatch, endSignal } from './end-watch.ts';
 import type { ReadOffsets } from './last-records.ts';
 
-/** How long a broker may hold a fetch back that finds nothing, for whoever ends soon, in ms. */
+/** The fetch.max.wait.ms for short runs. */
 export const SHORT_WAIT_MS = 50;
 
+/** Creates a ReadOffsets function that consumes the ranges to see which offsets hold visible records. */
 export function offsetsReader(
   kafka: Kafka,
   isolation: 'read_committed' | 'read_uncommitted',

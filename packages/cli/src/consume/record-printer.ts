@@ -1,5 +1,5 @@
-// How `consume` writes a record: a template, JSON lines, YAML documents, or the value on a line of its own; on a terminal with place, time
-// and key in front.
+// Prints a record for `consume`: with a template, as a JSON line, as a YAML document, or in the default
+// format. On a terminal, the default format prefixes the value with the position, time and key.
 //
 //   piped      value
 //   terminal   orders-0 @12  2026-11-24T10:00:00.000Z  o-1  value
@@ -20,7 +20,7 @@ const NOTHING = Buffer.alloc(0);
 /** Escaping can make a record six times as large, and a compressed batch can hold a record of 128 MiB. */
 const MAX_FORMATTED_BYTES = 32 * 1024 * 1024;
 
-/** @throws CommandFailure for a template that cannot be understood */
+/** @throws CommandFailure if the template is invalid */
 export async function recordPrinter(output: Output, template: string | undefined): Promise<RecordPrinter> {
   if (
     template === undefined &&

@@ -1,24 +1,22 @@
-// A consumer tries a partition that cannot be read, or a broker that is away, again for ever and says nothing. Who waits at the command is told why nothing
-// comes; and who waits for its end gets one.
+// Reports a stalled consumer. The consumer silently retries an unreadable partition or an unavailable broker
+// forever. This prints the reason, and fails the command if it has a timeout.
 //
-//   in trouble ──(a second)──> note, once ──(`patience`, with no records meanwhile)──> given up
+//   stalled ──(1 s)──> one note ──(`timeoutMs` without records)──> abort
 //
-// Must stay true: what is said about once is not said again before the consumer has been well.
+// Invariant: a stall is reported once. It is reported again only after the consumer has recovered.
 
 import type { Consumer } from '@moldau/client/consumer/consumer-api.ts';
 import { QUIET_MS } from '../command/slow-connection.ts';
 
-/** How often it is looked, in ms. */
 const LOOK_EVERY_MS = 250;
 
 export interface StallWatch extends Disposable {
-  /** Aborted when it is given up; the reason is what was in the way. */
+  /** Aborted on timeout, with the consumer's error as the reason. */
   readonly signal: AbortSignal;
-  /** Records came, of whichever partition. */
+  /** Call this whenever records arrive from any partition. */
   wentOn(): void;
 }
 
-/** `patience` in ms. */
 export function watchStalls(
   consumer: Pick<Consumer, 'status'>,
   patience: number,
@@ -31,7 +29,7 @@ export function watchStalls(
   const timer = setInterval(() => {
     const { status } = consumer;
     const now = performance.now();
-    // Without an error it waits for something that is in order, such as the end of a transaction.
+    // A stall without an error is normal, such as waiting for a transaction to end.
     if (status.state !== 'stalled' || status.error === undefined) {
       well = now;
       told = false;

@@ -1,4 +1,4 @@
-// Where `consume` begins: `--from` as the user types it, and the offset that this is in a partition.
+// Parses `consume --from` and resolves it to an offset in a partition.
 
 import { usageFailure } from '../command/command-failure.ts';
 import { MOMENT_FORMS, momentOf } from '../values/moment.ts';
@@ -13,7 +13,7 @@ export function parseStart(text: string, now: number): StartPlace {
   if (text === 'earliest' || text === 'beginning' || text === 'start') return { at: 'earliest' };
   if (text === 'latest' || text === 'end') return { at: 'latest' };
   const offset = /^(?:offset:)?(\d{1,16})$/.exec(text);
-  // From 11 digits on a plain number is taken as ms since 1970.
+  // A plain number of 11 or more digits is a Unix timestamp in ms.
   if (offset !== null && (text.startsWith('offset:') || text.length <= 10))
     return { at: 'offset', offset: Number(offset[1]) };
   const time = momentOf(text.replace(/^time:/, ''), now);
@@ -25,15 +25,18 @@ export function parseStart(text: string, now: number): StartPlace {
 }
 
 export interface PartitionEnds {
-  /** The first record there is. */
+  /** The log start offset. */
   readonly start: number;
-  /** Behind the last one. */
+  /** The log end offset. */
   readonly end: number;
-  /** The first record from the time on, where one was asked for; -1: there is none. */
+  /**
+   * The first offset at or after the requested time, or -1 if there is none. Undefined if no time was
+   * requested.
+   */
   readonly fromTime: number | undefined;
 }
 
-/** The offset to begin with, within what there is. */
+/** Returns the offset to start from, clamped to the partition's range. */
 export function startOffset(place: StartPlace, ends: PartitionEnds): number {
   switch (place.at) {
     case 'earliest':

@@ -1,5 +1,9 @@
-// Which advertised addresses cannot work, told by the addresses alone: the classic trouble of the first hour. A client connects to a
-// bootstrap address, is told where the brokers are, and goes there; what they advertise must mean the same where the client runs.
+// The checks of `moldau doctor` that need cluster metadata: advertised addresses, partitions, storage, clocks
+// and reads.
+//
+// A wrong advertised address is the most common setup mistake. A client connects to a bootstrap server,
+// learns the brokers' advertised addresses, and connects to those. They must therefore be valid on the
+// client's machine.
 
 import type { Finding } from './finding.ts';
 import { failure, ok, warning } from './finding.ts';
@@ -13,7 +17,7 @@ export interface BrokerAddress {
 const ADVICE =
   'Set advertised.listeners of the broker to an address that its clients can reach, and restart it.';
 
-/** `bootstrap`: the hosts that the client was given. */
+/** @param bootstrap the hosts of the bootstrap servers */
 export function advertisedFinding(broker: BrokerAddress, bootstrap: readonly string[]): Finding {
   const { id, host, port } = broker;
   const check = `address of broker ${id}`;
@@ -42,7 +46,7 @@ export function advertisedFinding(broker: BrokerAddress, bootstrap: readonly str
   return ok(check, `it advertises ${address}`);
 }
 
-/** Two brokers at one address: every request for one reaches the other. */
+/** Reports brokers that advertise the same address, so that requests for one reach the other. */
 export function sharedAddressFindings(brokers: readonly BrokerAddress[]): readonly Finding[] {
   const byAddress = Map.groupBy(brokers, ({ host, port }) => `${host}:${port}`);
   return [...byAddress]
@@ -60,7 +64,7 @@ export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || host.startsWith('127.') || host.endsWith('.localhost');
 }
 
-/** No dot, no colon: a name of a container or a local network. */
+/** A name without dots or colons usually belongs to a container or a local network. */
 function isPrivateName(host: string): boolean {
   return !host.includes('.') && !host.includes(':');
 }

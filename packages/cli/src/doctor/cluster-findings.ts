@@ -1,14 +1,15 @@
-// What the cluster itself says, once it can be asked: partitions without a leader or with replicas behind, full disks, versions, clocks.
+// Checks based on what the cluster reports: leaderless, offline and under-replicated partitions, storage
+// errors, full disks and clock skew.
 
 import { countOf } from '../output/number-text.ts';
 import type { TopicInfo } from '@moldau/client/cluster/cluster.ts';
 import { isOutOfService } from '../topics/out-of-service.ts';
 import { failure, ok, skipped, warning, type Finding } from './finding.ts';
 
-/** Records that far in the future are taken for a wrong clock, in ms. */
+/** A record timestamp further in the future than this indicates a wrong clock. */
 const CLOCK_TOLERANCE_MS = 60_000;
 const MOST_NAMES = 3;
-/** With less free space a Moldau broker whose disk was full takes no records. */
+/** After its disk has filled up, a Moldau broker rejects writes until this much space is free. */
 const LEAST_FREE_MB = 64;
 
 export function partitionFindings(topics: readonly TopicInfo[]): readonly Finding[] {
@@ -65,7 +66,7 @@ function named(partitions: readonly { readonly place: string }[]): string {
 
 export interface BrokerStorage {
   readonly broker: number;
-  /** Why DescribeLogDirs failed as a whole. */
+  /** Set if the whole DescribeLogDirs request failed. */
   readonly error: { readonly code?: string | undefined; readonly message: string } | undefined;
   readonly logDirs: readonly {
     readonly path: string;
@@ -87,7 +88,7 @@ export function storageFindings(brokers: readonly BrokerStorage[]): readonly Fin
   return findings.length > 0 ? findings : [ok('writes', 'every broker reports working storage')];
 }
 
-/** Nothing where there is room, or where the broker does not tell (-1). */
+/** Reports nearly full log dirs. Skips those for which the broker reports unknown space (-1). */
 export function spaceFindings(
   broker: number,
   folders: readonly { readonly path: string; readonly usableBytes: number }[],
@@ -103,7 +104,7 @@ export function spaceFindings(
     );
 }
 
-/** `newest`: the greatest timestamp of records; undefined when there are none. */
+/** @param newest the highest record timestamp, or undefined if there are no records */
 export function clockFinding(
   newest: { readonly topic: string; readonly timestamp: number } | undefined,
   now: number,

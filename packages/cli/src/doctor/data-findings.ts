@@ -1,4 +1,4 @@
-// What is wrong with the files of a stopped broker, and what was saved of them. The work is in the broker's repair/.
+// Checks and optionally repairs the data directory of a stopped broker, and converts the result to findings.
 import { resolve } from 'node:path';
 import type { DamagedPartition } from '@moldau/broker/repair/repair-store.ts';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
@@ -10,7 +10,10 @@ import { failure, ok, warning, type Finding } from './finding.ts';
 
 const ALL = 'all';
 
-/** `giveUp`: names of partitions, such as `topic-0`, or `all`. @throws CommandFailure */
+/**
+ * @param toRepair partition names, such as `topic-0`, or `all`
+ * @throws CommandFailure if a named partition does not exist
+ */
 export async function dataFindings(folder: string, giveUp: readonly string[]): Promise<readonly Finding[]> {
   const { repairStore } = await import('@moldau/broker/repair/repair-store.ts');
   const data = resolve(folder);

@@ -1,6 +1,8 @@
-// `moldau doctor`: the way to every broker, step by step, and what the cluster says of itself. Each finding says what to do.
+// `moldau doctor`: checks the connection to every broker step by step, then the health of the cluster. Each
+// finding includes advice.
 //
-//   bootstrap addresses ──DNS, TCP, TLS, first request──> log-in, metadata ──> advertised addresses ──the same──> partitions, storage, reads, clocks
+//   bootstrap addresses ──DNS, TCP, TLS, first request──> authentication, metadata
+//     ──> advertised addresses ──same steps──> partitions, storage, reads, clocks
 
 import type { Command } from 'commander';
 import type { BrokerInfo, TopicInfo } from '@moldau/client/cluster/cluster.ts';
@@ -19,9 +21,9 @@ import { failure, ok, skipped, type Finding, type Verdict } from './finding.ts';
 import { probeAddress } from './probe-address.ts';
 import { readFinding } from './read-findings.ts';
 
-/** Each step to an address may take so long, in ms. */
+/** Timeout for each connection step. */
 const STEP_TIMEOUT_MS = 5000;
-/** Partitions whose newest record is asked for. */
+/** Maximum number of partitions whose highest timestamp is checked. */
 const CLOCK_PARTITIONS = 100;
 
 interface DoctorOptions {
@@ -72,7 +74,7 @@ async function examine(context: CommandContext): Promise<readonly Finding[]> {
   return [...findings, ...(await examineCluster(context, bootstrap, step))];
 }
 
-/** A token says itself whose it is. */
+/** OAUTHBEARER has no user name, because the token identifies the user. */
 function logIn({ mechanism, username }: SaslSettings): string {
   return username === '' ? mechanism : `${mechanism} as ${username}`;
 }

@@ -1,4 +1,4 @@
-// What the doctor found: each check with how it went and, where something is wrong, what to do about it.
+// The result of one `moldau doctor` check.
 
 export type Verdict = 'ok' | 'warning' | 'failure' | 'skipped';
 
@@ -6,9 +6,9 @@ export interface Finding {
   /** What was checked, such as `DNS of kafka.example`. */
   readonly check: string;
   readonly verdict: Verdict;
-  /** What was seen. */
+  /** What was observed. */
   readonly detail: string;
-  /** What to do, as a sentence; where there is something to do. */
+  /** What the user should do. Set for warnings and failures. */
   readonly advice?: string;
 }
 

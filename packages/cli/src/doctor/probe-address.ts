@@ -1,4 +1,5 @@
-// The way to one address, step by step as a client takes it: DNS, TCP, TLS, the first request. Ends at the first step that fails.
+// Probes one address in the same steps as a client: DNS, TCP, TLS and the first request. It stops at the
+// first step that fails.
 
 import { lookup } from 'node:dns/promises';
 import { connect as connectPlain, isIP, type Socket } from 'node:net';
@@ -10,14 +11,14 @@ import { countOf } from '../output/number-text.ts';
 import { failure, ok, warning, type Finding } from './finding.ts';
 
 const DAY_MS = 86_400_000;
-/** Certificates that end sooner are told. */
+/** Warn about certificates that expire within this many days. */
 const SOON_DAYS = 30;
-/** A broker that resolves to several addresses and answers slower than this has one that does not answer. */
+/** A connection slower than this suggests that one of the host's IP addresses does not respond. */
 const SLOW_MS = 1000;
 
 export interface ProbedAddress {
   readonly findings: readonly Finding[];
-  /** It answered a request of Kafka's protocol. */
+  /** True if the address responded to a Kafka request. */
   readonly answers: boolean;
 }
 
@@ -169,7 +170,7 @@ function certificateFindings(secure: TLSSocket, check: string, tls: TlsSettings)
   const until = Date.parse(certificate.valid_to);
   const from = Date.parse(certificate.valid_from);
   const protocol = secure.getProtocol() ?? 'TLS';
-  // Node types it as an Error; it is the code of OpenSSL or Node as a string, or null.
+  // Node.js types this as an Error, but it is an OpenSSL or Node.js error code string, or null.
   const problem = secure.authorizationError as unknown as string | null;
   const found: Finding[] = [];
   if (problem === null || problem === undefined)
@@ -197,7 +198,9 @@ function certificateFindings(secure: TLSSocket, check: string, tls: TlsSettings)
   return found;
 }
 
-/** In words, with OpenSSL's name of it for whoever searches for that. */
+/**
+ * Describes the verification error in words, and includes the OpenSSL code so that users can search for it.
+ */
 function certificateProblem(code: string): string {
   const what = /SELF_SIGNED/.test(code)
     ? 'it, or the CA that signed it, is not trusted here'
@@ -225,7 +228,7 @@ function certificateAdvice(problem: string): string {
 
 type Answer = 'kafka' | 'tls' | 'http' | 'closed' | 'silent' | 'other';
 
-/** What comes back when ApiVersions version 0 is sent: every broker knows it. */
+/** Sends ApiVersions v0, which every broker supports, and classifies the response. */
 async function firstAnswer(socket: Socket, timeout: number): Promise<Answer> {
   const correlationId = 0x6d6f6c64;
   socket.write(
@@ -285,7 +288,7 @@ function closedFinding(check: string, tls: TlsSettings | undefined): Finding {
   const what = 'the connection is closed at the first request';
   if (tls === undefined)
     return failure(check, what, 'It may be no broker, or one that wants TLS: try --tls.');
-  // With TLS 1.3 a broker says what it thinks of a client's certificate once the handshake is over.
+  // With TLS 1.3, a broker rejects a client certificate only after the handshake has completed.
   const certificate =
     tls.cert === undefined
       ? 'The broker asks for a client certificate: give --tls-cert and --tls-key.'

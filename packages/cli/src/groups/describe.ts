@@ -1,4 +1,4 @@
-// `moldau groups describe`: state and members, and which partitions each of them has.
+// `moldau groups describe`: shows a group's state, members and assignments.
 
 import type { Command } from 'commander';
 import type { TopicPartition } from '@moldau/client';
@@ -55,7 +55,7 @@ export function addGroupsDescribe(parent: Command): void {
   );
 }
 
-/** `orders: 0-2,5  audit: 1`. */
+/** Formats partitions as `orders: 0-2,5  audit: 1`. */
 export function partitionsText(partitions: readonly TopicPartition[]): string {
   const topics = Map.groupBy(partitions, ({ topic }) => topic);
   return [...topics]

@@ -1,4 +1,5 @@
-// `moldau groups export`: committed offsets as CSV (topic,partition,offset), which `groups seek --to file:…` takes back.
+// `moldau groups export`: prints committed offsets as CSV (topic,partition,offset) for `groups seek --to
+// file:…`.
 
 import type { Command } from 'commander';
 import { notFound } from '../command/command-failure.ts';

@@ -1,7 +1,7 @@
-// `moldau groups lag`: how far groups are behind, once or again and again.
+// `moldau groups lag`: shows consumer lag, once or periodically.
 //
-// With --watch on a terminal the table is drawn over itself and shows how much has been read since the last look; elsewhere every look
-// is written behind the one before (with -o json: one line each).
+// With --watch on a terminal, the table is redrawn in place and includes the consumption rate. Otherwise each
+// sample is appended to the output (one line per sample with -o json).
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Command } from 'commander';
@@ -53,7 +53,7 @@ export function addGroupsLag(parent: Command): void {
     );
 }
 
-/** A lag that is not known is not a small one: whoever watches by the exit code must hear of it. */
+/** Returns the exit code for --max. Unknown lag counts as a failure, so that monitoring scripts notice it. */
 function judged(context: CommandContext, lags: readonly GroupLag[], max: number): ExitCode {
   if (lags.some(({ total }) => total > max)) return EXIT.different;
   const unknown = lags
@@ -103,7 +103,10 @@ async function look(
   };
 }
 
-/** Brokers answer for share groups as if these had committed nothing. */
+/**
+ * Returns the groups without committed offsets. These may be share groups, for which OffsetFetch returns no
+ * offsets.
+ */
 function withoutCommits(lags: readonly GroupLag[]): readonly string[] {
   return lags
     .filter(({ partitions }) => partitions.every(({ committed }) => committed === undefined))
@@ -139,7 +142,7 @@ async function watch(
   return signal.aborted ? EXIT.interrupted : EXIT.ok;
 }
 
-/** As much as the screen has lines for: what runs over it would scroll the top away at every look. */
+/** Truncates the text to the terminal height. Longer output would scroll the top away on every redraw. */
 function onScreen(text: string): string {
   const room = (process.stdout.rows ?? Number.MAX_SAFE_INTEGER) - 2;
   const lines = text.split('\n');

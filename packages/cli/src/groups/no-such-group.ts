@@ -1,4 +1,4 @@
-// What is said of groups that do not exist.
+// Helpers shared by the `moldau groups` commands: the error for unknown groups and the offsets file format.
 
 import { notFound, type CommandFailure } from '../command/command-failure.ts';
 

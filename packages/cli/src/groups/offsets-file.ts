@@ -1,5 +1,5 @@
-// Committed offsets as a file, so that they can be kept, changed by hand and given back: lines of `topic,partition,offset`, as Kafka's own
-// `kafka-consumer-groups --export` writes them (without a head). Names of topics have no commas.
+// An offsets file has `topic,partition,offset` lines and no header, like the output of `kafka-consumer-groups
+// --export`. Topic names cannot contain commas.
 
 import { usageFailure } from '../command/command-failure.ts';
 
@@ -13,7 +13,7 @@ export function offsetsText(offsets: readonly FileOffset[]): string {
   return offsets.map(({ topic, partition, offset }) => `${topic},${partition},${offset}\n`).join('');
 }
 
-/** @throws CommandFailure that names the line */
+/** @throws CommandFailure with the number of the invalid line */
 export function parseOffsets(text: string, file: string): readonly FileOffset[] {
   const offsets: FileOffset[] = [];
   for (const [at, line] of text.split('\n').entries()) {

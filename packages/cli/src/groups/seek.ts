@@ -1,4 +1,4 @@
-// `moldau groups seek`: moves the committed offsets of a group without members.
+// `moldau groups seek`: resets the committed offsets of an empty group.
 
 import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';

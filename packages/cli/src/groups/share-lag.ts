@@ -1,6 +1,8 @@
-// How far share groups are behind, in the form that other groups have: where each partition begins stands in place of what is committed.
+// Computes the lag of share groups in the same shape as that of consumer groups. The share-partition start
+// offset takes the place of the committed offset.
 //
-// Records between that and the end may be done with already, one by one: what is left is the broker's own count (Kafka 4.2 and later), and may be less than the two say.
+// Records after the start offset may already be acknowledged individually. The lag therefore comes from the
+// broker (Kafka 4.2 and later) and can be less than the end offset minus the start offset.
 
 import type { TopicPartition } from '@moldau/client';
 import type { Admin } from '@moldau/client/admin/admin.ts';
@@ -8,7 +10,7 @@ import type { CallOptions } from '@moldau/client/admin/core/call-options.ts';
 import type { GroupLag } from '@moldau/client/admin/groups/group-lag.ts';
 import type { ShareGroupOffset } from '@moldau/client/admin/share-groups/share-groups.ts';
 
-/** @param endOf where the partition's log ends; undefined: not known */
+/** @param getEndOffset returns the partition's log end offset, or undefined if it is unknown */
 export function shareLag(
   group: string,
   offsets: readonly ShareGroupOffset[],
@@ -17,7 +19,7 @@ export function shareLag(
   const partitions = offsets.map((offset) => ({
     topic: offset.topic,
     partition: offset.partition,
-    // Below 0: the group has not begun with it.
+    // A negative start offset means that the group has not started on this partition.
     committed: offset.startOffset < 0 ? undefined : offset.startOffset,
     start: undefined,
     end: endOf(offset),
@@ -27,7 +29,7 @@ export function shareLag(
   return { group, partitions, total: partitions.reduce((sum, { lag }) => sum + (lag ?? 0), 0) };
 }
 
-/** Of the share groups among these. */
+/** Fetches the lag of the given share groups. Groups whose offsets cannot be fetched are omitted. */
 export async function shareLags(
   admin: Admin,
   groups: readonly string[],

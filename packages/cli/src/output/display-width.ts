@@ -1,5 +1,5 @@
-// How many columns of a terminal a text takes. The library that knows all of Unicode takes 60 ms to load, half of what a short command needs: it is
-// loaded when the first text comes that is not plain ASCII.
+// Display width in terminal columns. The string-width library takes 60 ms to load, half the run time of a
+// short command, so it is loaded only for non-ASCII text.
 
 import { createRequire } from 'node:module';
 

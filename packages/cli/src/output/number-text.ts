@@ -1,20 +1,23 @@
-// Numbers, sizes, durations and times as people read them.
+// Formats numbers, sizes, durations, timestamps and name lists for display.
 
-/** `1,234,567`. By hand: the first number of Intl takes 20 ms, a tenth of a short command. */
+/**
+ * Formats a count as `1,234,567`. Intl is avoided because its first call takes 20 ms, a tenth of a short
+ * command's run time.
+ */
 export function countText(value: number): string {
   return Math.round(value)
     .toString()
     .replaceAll(/\B(?=(?:\d{3})+$)/g, ',');
 }
 
-/** `1 topic`, `2 topics`. */
+/** Formats a count with a noun: `1 topic`, `2 topics`. */
 export function countOf(value: number, what: string): string {
   return `${countText(value)} ${what}${value === 1 ? '' : 's'}`;
 }
 
 const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'] as const;
 
-/** At most four digits and a unit: `0 B`, `1.5 kB`, `230 MB`. */
+/** Formats a size in decimal units: `0 B`, `1.5 kB`, `230 MB`. */
 export function bytesText(bytes: number): string {
   let value = bytes;
   let unit = 0;
@@ -25,7 +28,7 @@ export function bytesText(bytes: number): string {
   return `${unit > 0 && value < 10 ? value.toFixed(1) : Math.round(value)} ${UNITS[unit]}`;
 }
 
-/** `850 ms`, `12 s`, `3 min 20 s`, `2 h 5 min`, `4 d 3 h`. */
+/** Formats a duration: `850 ms`, `12 s`, `3 min 20 s`, `2 h 5 min`, `4 d 3 h`. */
 export function durationText(ms: number): string {
   if (ms < 1000) return `${Math.round(ms)} ms`;
   const seconds = Math.round(ms / 1000);
@@ -41,7 +44,7 @@ function two(large: number, largeUnit: string, small: number, smallUnit: string)
   return small === 0 ? `${large} ${largeUnit}` : `${large} ${largeUnit} ${small} ${smallUnit}`;
 }
 
-/** ISO 8601 with milliseconds, in UTC; `-` for none. */
+/** Formats a timestamp as ISO 8601 in UTC with milliseconds. Returns `-` if it is negative. */
 export function timeText(timestamp: number): string {
   if (timestamp < 0) return '-';
   const date = new Date(timestamp);

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Output } from './output.ts';
 import { terminalOf } from './terminal.ts';
 
-/** A reader that takes what is written, and says whether it has room for more. */
+/** A fake stream that records writes and can signal backpressure. */
 class Reader {
   readonly written: Buffer[] = [];
   hasRoom = true;

@@ -1,7 +1,9 @@
-// Standard output: tables, JSON, YAML or lines, as fast as its reader takes them and no faster.
+// Writes tables, JSON, YAML or raw lines to stdout, with backpressure.
 //
-// Must stay true: nothing but what was asked for goes to standard output; memory does not grow when the reader is slow; a reader that
-// has seen enough (head, less) ends the command without an error.
+// Invariants:
+// - Only the command's result goes to stdout.
+// - Memory does not grow when the reader is slow.
+// - If the reader (head, less) closes the pipe, the command exits without an error.
 
 import { renderTable, renderFields, type Cell, type Table } from './table.ts';
 import type { Terminal } from './terminal.ts';
@@ -9,22 +11,22 @@ import type { Terminal } from './terminal.ts';
 export const OUTPUT_FORMATS = ['table', 'json', 'yaml'] as const;
 export type OutputFormat = (typeof OUTPUT_FORMATS)[number];
 
-/** Bytes gathered before a write. */
+/** Size of the write buffer. */
 const CHUNK_BYTES = 64 * 1024;
-/** Most bytes of UTF-8 that one UTF-16 unit takes. */
+/** Maximum number of UTF-8 bytes per UTF-16 code unit. */
 const UTF8_MOST = 3;
 
-/** One result in both of its forms. */
+/** A command's result, in machine-readable and human-readable form. */
 export interface View {
-  /** For programs: JSON and YAML show this. */
+  /** Printed with -o json and -o yaml. */
   readonly data: unknown;
-  /** For people. */
+  /** Printed with -o table. */
   readonly tables: readonly (TableView | FieldsView | string)[];
 }
 
 export interface TableView extends Table {
   readonly title?: string;
-  /** Said in place of a table without rows. */
+  /** Printed instead of the table if it has no rows. */
   readonly empty?: string;
   readonly cell?: (text: string, column: number, row: number) => string;
 }
@@ -52,13 +54,13 @@ export class Output {
     this.format = format;
   }
 
-  /** Shows a result in the format that was asked for. */
+  /** Prints a result in the selected format. */
   async show(view: View): Promise<void> {
     await this.write(await renderView(view, this.format, this.terminal));
     await this.flush();
   }
 
-  /** Gathers text, or bytes as they are; the promise, where there is one, says when to go on. */
+  /** Buffers text or raw bytes. If it returns a promise, await it before writing more. */
   write(data: string | Uint8Array): Promise<void> | undefined {
     const most = typeof data === 'string' ? data.length * UTF8_MOST : data.length;
     if (most > this.#chunk.length - this.#used) {
@@ -75,7 +77,7 @@ export class Output {
     return this.#blocked;
   }
 
-  /** Resolves when the reader has taken it, or has room. */
+  /** Writes the buffered data and waits until the stream can accept more. */
   async flush(): Promise<void> {
     this.#send();
     await this.#blocked;
@@ -84,7 +86,7 @@ export class Output {
   #send(): void {
     if (this.#used === 0) return;
     const gathered = this.#chunk.subarray(0, this.#used);
-    // The stream may keep it: what comes next has a chunk of its own, or the rest of this one.
+    // The stream may keep a reference to these bytes, so later writes must not overwrite them.
     this.#chunk = this.#chunk.subarray(this.#used);
     this.#used = 0;
     void this.#put(gathered);

@@ -1,29 +1,29 @@
-// A progress line on standard error, for long work, on a terminal only: what is written to a pipe or file is never mixed with it.
+// A progress line on stderr for long operations. It is shown only on a terminal, so it never ends up in a
+// pipe or file.
 //
 //   produce  [████████████░░░░░░░░]  61%  610,000 of 1,000,000  212,300/s  2 s left
 
 import type { Terminal } from './terminal.ts';
 import { countText, durationText } from './number-text.ts';
 
-/** Between two drawings, in ms; the first comes after it, so that short work shows nothing. */
+/** Redraw interval. The first draw also waits this long, so short operations show nothing. */
 const REDRAW_MS = 200;
 const BAR_WIDTH = 20;
 
 export interface ProgressState {
   readonly label: string;
   readonly done: number;
-  /** undefined: nobody knows. */
+  /** Undefined if the total is unknown. */
   readonly total: number | undefined;
-  /** Since the start, in ms. */
+  /** Elapsed time in ms. */
   readonly elapsed: number;
   readonly more?: ProgressMore;
 }
 
-/** What else is known. */
 export interface ProgressMore {
-  /** Behind the count, such as `3 MB of 5 MB`. */
+  /** Shown at the end of the line, such as `3 MB of 5 MB`. */
   readonly text: string;
-  /** How much is done, from 0 to 1, where `total` does not say it. */
+  /** Completed fraction from 0 to 1. Used if `total` is unknown. */
   readonly part?: number | undefined;
 }
 
@@ -59,7 +59,7 @@ export class Progress {
     this.#shown = terminal.errorInteractive;
   }
 
-  /** Cheap enough for every record: `more` is asked only when the line is drawn. */
+  /** Cheap enough to call for every record, because `detail` is evaluated only on redraw. */
   update(done: number, more?: () => ProgressMore): void {
     if (!this.#shown) return;
     const now = performance.now();
@@ -72,7 +72,7 @@ export class Progress {
     );
   }
 
-  /** Takes the line away. */
+  /** Erases the line. */
   clear(): void {
     if (this.#drawn) process.stderr.write('\r\u001b[2K');
     this.#drawn = false;

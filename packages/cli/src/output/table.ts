@@ -1,7 +1,11 @@
-// Tables for people: columns as wide as their widest cell, numbers to the right, long names shortened in the middle where the terminal is
-// too narrow. What begins and ends alike (`orders-eu-west-1-…-retry`) stays recognizable that way.
+// Renders text tables and wrapped paragraphs. Each column is as wide as its widest cell, and numbers are
+// right-aligned. If the terminal is too narrow, long names are truncated in the middle, which keeps their
+// prefix and suffix recognizable (`orders-eu-west-1-…-retry`).
 //
-// Must stay true: without a width nothing is shortened; no line ends in spaces; control characters in names never reach the terminal.
+// Invariants:
+// - Nothing is truncated unless a width is given.
+// - No line has trailing spaces.
+// - Control characters in cells are escaped.
 
 import { displayWidth } from './display-width.ts';
 
@@ -9,9 +13,9 @@ export type Cell = string | number | boolean | null | undefined;
 
 export interface Column {
   readonly head: string;
-  /** Default: right where all cells are numbers. */
+  /** Default: right if all cells are numbers, otherwise left. */
   readonly align?: 'left' | 'right';
-  /** May be made narrower, down to this many columns. Default: never. */
+  /** The minimum width to which the column may shrink. By default it does not shrink. */
   readonly shrinkTo?: number;
 }
 
@@ -21,10 +25,10 @@ export interface Table {
 }
 
 export interface TableLook {
-  /** Columns of the terminal; undefined: as many as needed. */
+  /** Terminal width in columns. Undefined means unlimited. */
   readonly width?: number | undefined;
   readonly head?: (text: string) => string;
-  /** How a cell looks; the text given has its final width. */
+  /** Styles a cell. The text has already been truncated. */
   readonly cell?: (text: string, column: number, row: number) => string;
 }
 
@@ -57,7 +61,7 @@ export function renderTable(table: Table, look: TableLook = {}): string {
   return head + body.join('');
 }
 
-/** `name  value` lines, for one thing described. */
+/** Renders aligned `name  value` lines. */
 export function renderFields(
   fields: readonly (readonly [string, Cell])[],
   head?: (text: string) => string,
@@ -72,7 +76,7 @@ export function renderFields(
     .join('');
 }
 
-/** At most `width` columns: the middle gives way to `…`. */
+/** Truncates the text to `width` columns by replacing its middle with `…`. */
 export function shorten(text: string, width: number): string {
   if (displayWidth(text) <= width) return text;
   if (width <= 1) return '…'.slice(0, width);
@@ -80,7 +84,7 @@ export function shorten(text: string, width: number): string {
   const keep = width - 1;
   let front = '';
   let back = '';
-  // From both ends in turn, the front one ahead, while there is room.
+  // Take characters alternately from the front and the back until the width is used up.
   for (let low = 0, high = characters.length - 1; low <= high;) {
     const fromFront = displayWidth(front) <= displayWidth(back);
     const next = fromFront ? characters[low]! : characters[high]!;
@@ -96,7 +100,7 @@ export function shorten(text: string, width: number): string {
   return `${front}…${back}`;
 }
 
-/** Takes columns away from the widest that may shrink until the line fits, or none can give more. */
+/** Narrows the widest shrinkable column until the line fits or no column can shrink further. */
 function fitInto(width: number, columns: readonly Column[], widths: number[]): void {
   let over = widths.reduce((sum, each) => sum + each, 0) + GAP * (widths.length - 1) - width;
   while (over > 0) {
@@ -125,7 +129,9 @@ function cellText(cell: Cell): string {
   return visible(String(cell));
 }
 
-/** Control characters as `\x1b`: what a broker or a record says must not move the cursor. */
+/**
+ * Escapes control characters, such as `\x1b`, so that text from a broker or a record cannot move the cursor.
+ */
 export function visible(text: string): string {
   // oxlint-disable-next-line no-control-regex -- they are what is looked for.
   return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, (character) => {

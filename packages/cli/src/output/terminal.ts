@@ -1,26 +1,26 @@
-// What is known about the terminal: whether there is one, how wide it is, whether it may have colours.
+// Detects the terminal's capabilities.
 //
-//   colours   only on a terminal; NO_COLOR or --no-color switch them off, FORCE_COLOR on
-//   width     the terminal's own, 100 where it does not say; a pipe or file has none: nothing is shortened there
+//   color   on a terminal only; NO_COLOR and --no-color disable it, FORCE_COLOR enables it
+//   width   the terminal's width, or 100 if unknown; unlimited for a pipe or file
 
 import { styleText } from 'node:util';
 
-/** Where a terminal does not say how wide it is. */
+/** Used if the terminal does not report its width. */
 export const DEFAULT_WIDTH = 100;
 
 export type Look = 'bold' | 'dim' | 'red' | 'green' | 'yellow' | 'cyan' | 'magenta' | 'blue';
 
 export interface Terminal {
-  /** Standard output is a terminal. */
+  /** True if stdout is a terminal. */
   readonly interactive: boolean;
-  /** Standard error is one: progress and questions go there. */
+  /** True if stderr is a terminal. Progress lines and prompts go there. */
   readonly errorInteractive: boolean;
-  /** Someone can answer: standard input is a terminal too. */
+  /** True if both stdin and stderr are terminals, so that the user can respond to a prompt. */
   readonly canAsk: boolean;
-  /** Columns; undefined: as many as needed. */
+  /** Width in columns. Undefined means unlimited. */
   readonly width: number | undefined;
   readonly colour: boolean;
-  /** The text in that look where there are colours, else as it is. */
+  /** Applies the style if color is enabled. Otherwise returns the text unchanged. */
   style(look: Look | readonly Look[], text: string): string;
 }
 

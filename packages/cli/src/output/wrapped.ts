@@ -1,8 +1,8 @@
-// Long texts as paragraphs: broken between words, each line indented.
-
 import { displayWidth } from './display-width.ts';
 
-/** Lines of at most `width` columns with the indent; a word that is longer by itself is not cut. */
+/**
+ * Wraps text into indented lines of at most `width` columns. A word that is longer than a line is not split.
+ */
 export function wrapped(text: string, width: number, indent = ''): string {
   const lines: string[] = [];
   let line = '';

@@ -1,5 +1,6 @@
-// A rate kept on average: how long to wait before the next record. The clock is handed in.
+// Flow control for producing: a rate limiter and a bound on in-flight sends.
 
+/** Limits the average record rate. The caller passes in the current time. */
 export class Pace {
   readonly #perSecond: number;
   readonly #started: number;
@@ -10,7 +11,7 @@ export class Pace {
     this.#started = now;
   }
 
-  /** ms until the next record is due; 0: now. */
+  /** Returns the time in ms until the next record is due, or 0 if it is due now. */
   next(now: number): number {
     const due = this.#started + (this.#count++ * 1000) / this.#perSecond;
     return Math.max(0, due - now);

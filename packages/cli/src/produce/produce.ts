@@ -1,4 +1,4 @@
-// `moldau produce`: lines, key:value pairs, JSON lines or files as records.
+// `moldau produce`: produces records from text lines, key:value pairs, JSON lines or whole files.
 
 import { Option, type Command } from 'commander';
 import type { ProducerOptions } from '@moldau/client/producer/producer-options.ts';
@@ -69,7 +69,10 @@ export function addProduce(parent: Command): void {
 
 const NAME_OF_A_FILE = /[/\\]|\.(?:jsonl?|ndjson)$/;
 
-/** The first operand is the topic; but for lines of JSON, which name their own, it may be a file as well, and is where it can be nothing else. */
+/**
+ * Splits the operands into a topic and files. The first operand is the topic, except with -F json if it looks
+ * like a file name.
+ */
 export function topicAndFiles(
   first: string | undefined,
   others: readonly string[],
@@ -93,9 +96,9 @@ async function produce(
     acks: options.acks === 'all' ? 'all' : (Number(options.acks) as 0 | 1),
     compression: options.compression,
     maxBlock: context.connection.timeout,
-    // Who says how long to wait means all of it; else a broker may take the time to start again.
+    // An explicit --timeout also bounds delivery. The default leaves time for a broker to restart.
     ...(options.timeout === undefined ? {} : { deliveryTimeout: context.connection.timeout }),
-    // How large a record may be is the topic's business (max.message.bytes).
+    // The topic's max.message.bytes limits the record size.
     maxRequestSize: MAX_LINE_BYTES,
   });
   if (files.length === 0 && process.stdin.isTTY) context.note('One record a line; Ctrl-D ends.');
@@ -112,7 +115,7 @@ async function summarize(
   context: CommandContext,
   options: ProduceOptions,
   stored: number,
-  /** undefined: not all were stored, and nobody counted those that were. */
+  /** Undefined if some records failed, because sizes are not tracked per record. */
   bytes: number | undefined,
   ms: number,
 ): Promise<void> {

@@ -12,7 +12,7 @@ after(() => rmSync(folder, { recursive: true }));
 
 test('whoever ends it while the broker stores nothing waits for the producer to close, not for each record, and is told what is left', async () => {
   const file = join(folder, 'many');
-  // More than may be under way: the sender is held back when the end comes.
+  // More records than may be in flight, so the sender is blocked when the interrupt arrives.
   writeFileSync(file, 'x\n'.repeat(50_000));
   const abort = new AbortController();
   const context = { signal: abort.signal, terminal: { errorInteractive: false } } as CommandContext;

@@ -1,9 +1,12 @@
-// What `moldau produce` does between its first record and its last: reads, sends, shows how far it is, and knows where a failure came from.
+// The send loop of `moldau produce`. It reads records, sends them, shows progress and maps a failure back to
+// its input line.
 //
-//   RecordSource ──lines──> Pace ──> producer ──> SendWindow: so many under way at most
+//   RecordSource ──lines──> RateLimiter ──> producer ──> SendWindow (bounds the records in flight)
 //
-// Must stay true: it ends at the first failure, at Ctrl-C and after `count` records, and whatever was sent by then has been answered; at Ctrl-C that is waited
-// for no longer than closing a producer may take, and what is left is told.
+// Invariants:
+// - Sending stops at the first failure, on Ctrl-C or after `count` records.
+// - run() returns only after every sent record has been acknowledged or has failed.
+// - After Ctrl-C, the wait is bounded by the producer's close timeout, and unsent records are reported.
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Producer, StoredRecord } from '@moldau/client';
@@ -27,18 +30,21 @@ export interface SendingOptions {
   readonly ignorePartition?: boolean;
   readonly tombstones?: boolean;
   readonly count?: number;
-  /** Records a second, at most. */
+  /** Maximum records per second. */
   readonly rate?: number;
   readonly skipBadLines?: boolean;
-  /** Prints where each record was stored. */
+  /** Print the partition and offset of each record. */
   readonly verbose?: boolean;
 }
 
 export interface SendingOutcome {
   readonly stored: number;
-  /** Of keys and values; undefined: not all were stored, and nobody counted those that were. */
+  /**
+   * Total size of keys and values. Undefined if some records failed, because sizes are not tracked per
+   * record.
+   */
   readonly bytes: number | undefined;
-  /** `where`: the line that is to blame. */
+  /** The first failure. `where` names the input line that caused it, if any. */
   readonly failure: { readonly error: unknown; readonly where: string | undefined } | undefined;
 }
 
@@ -51,7 +57,7 @@ export class RecordSending {
   readonly #pace: Pace | undefined;
   readonly #progress: Progress;
   readonly #formed: (record: RecordInput) => ToSend;
-  /** Of all files; undefined: nobody knows how much will come. */
+  /** Total size of the input files. Undefined if it is unknown. */
   readonly #total: number | undefined;
   readonly #end: AbortSignal;
   #stored = 0;
@@ -59,7 +65,7 @@ export class RecordSending {
   #sentBytes = 0;
   #readBytes = 0;
 
-  /** `producer` is closed at the end. */
+  /** run() closes `producer`. */
   constructor(
     context: CommandContext,
     options: SendingOptions,
@@ -70,7 +76,7 @@ export class RecordSending {
     this.#options = options;
     this.#producer = producer;
     this.#total = totalBytes(files);
-    // A line that is being typed is not to be drawn over.
+    // Do not draw progress over a line that the user is typing.
     const typed = files.length === 0 && process.stdin.isTTY;
     const terminal = typed ? { ...context.terminal, errorInteractive: false } : context.terminal;
     this.#progress = new Progress(terminal, 'produce', options.count);
@@ -98,7 +104,7 @@ export class RecordSending {
     });
   }
 
-  /** `topic`: of all records; undefined: each names its own. */
+  /** @param topic the topic for all records, or undefined if each record names its own */
   async run(topic: string | undefined): Promise<SendingOutcome> {
     let broken: { readonly error: unknown; readonly where: undefined } | undefined;
     try {
@@ -131,14 +137,14 @@ export class RecordSending {
         if (wait > 0) await pause(wait, undefined, { signal: end }).catch(() => undefined);
         const held = this.#send(topic ?? record.topic, record, place);
         if (held !== undefined) await untilEnd(held, end);
-        // Only where something was waited for can the end have come.
+        // The stop signal can only have fired if this iteration awaited something.
         if (this.#sent === this.#options.count || ((wait > 0 || held !== undefined) && end.aborted)) return;
       }
       if (end.aborted) return;
     }
   }
 
-  /** The promise, where there is one, resolves when the next may come. */
+  /** If it returns a promise, await it before sending the next record. */
   #send(topic: string | undefined, record: RecordInput, place: number): Promise<void> | undefined {
     if (topic === undefined)
       throw usageFailure(
@@ -175,7 +181,7 @@ interface ToSend {
   readonly timestamp?: number;
 }
 
-/** Records as they are sent, with what the command line says for all of them. */
+/** Returns a function that applies --key, --partition and --ignore-partition to a record. */
 function formOf(options: SendingOptions): (record: RecordInput) => ToSend {
   const keyOfAll = options.key === undefined ? null : bytesOf(options.key);
   return (record) => {
@@ -203,7 +209,7 @@ function headersOf(given: readonly string[]): readonly HeaderBytes[] {
 
 function storedLine(record: StoredRecord, format: string): string {
   if (format === 'json') return `${JSON.stringify(record)}\n`;
-  // A flow mapping: what JSON is, in a sequence.
+  // A JSON object is a valid YAML flow mapping, so this prints one item of a YAML sequence.
   if (format === 'yaml') return `- ${JSON.stringify(record)}\n`;
   return `${record.topic}-${record.partition} @${record.offset}\n`;
 }

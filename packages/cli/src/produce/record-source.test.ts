@@ -14,7 +14,7 @@ function file(name: string, content: string | Uint8Array): string {
   return path;
 }
 
-/** `where: value` of each record, or `where! problem`. */
+/** Returns `location: value` for each record and `location! error` for each invalid line. */
 async function read(format: ProduceFormat, files: readonly string[]): Promise<string[]> {
   const found: string[] = [];
   const source = new RecordSource(files, {

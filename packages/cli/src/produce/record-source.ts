@@ -1,9 +1,11 @@
-// Where `produce` takes its records from: lines of standard input or files, or whole files.
+// The input of `produce`: lines of standard input or files, or whole files.
 //
-//   pieces() ──> lines that were read together ──> record(line, place) ──> what is sent
-//                                                  where(place) ──> "orders.txt, line 7", for messages only
+//   readLines() ──> batch of lines ──> parseRecord(line, lineNumber) ──> record to send
+//                                      describeLine(lineNumber) ──> "orders.txt, line 7", for messages
 //
-// Must stay true: a line costs no promise and no text of its own; no line is looked at before the ones in front of it were sent.
+// Invariants:
+// - No promise or string is allocated per line.
+// - A line is parsed only after all earlier lines have been sent.
 
 import { createReadStream, statSync, type Stats } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -22,18 +24,18 @@ export interface SourceOptions {
   readonly keySeparator: string | undefined;
   readonly tombstones: boolean;
   readonly headers: readonly HeaderBytes[];
-  /** Ends reading, also where the next line never comes. */
+  /** Stops reading, even while waiting for input. */
   readonly signal: AbortSignal;
-  /** Called with the size of each piece that was read. */
+  /** Called with the size of each chunk read. */
   readonly onRead: (bytes: number) => void;
-  /** Lines that are no record are passed over, and told; undefined: the first one ends it. */
+  /** If set, invalid lines are reported here and skipped. Otherwise the first invalid line throws. */
   readonly onBadLine: ((where: string, problem: string) => void) | undefined;
 }
 
-/** For who gives a value where a file belongs. */
+/** The hint for a user who passes a value instead of a file name. */
 const VALUE_HINT = 'A value comes from standard input: echo hello | moldau produce TOPIC';
 
-/** All bytes of the files; undefined where it cannot be known (standard input, pipes). */
+/** Returns the total size of the files, or undefined for standard input and pipes. */
 export function totalBytes(files: readonly string[]): number | undefined {
   if (files.length === 0) return undefined;
   let sum = 0;
@@ -64,7 +66,7 @@ export class RecordSource {
   readonly #files: readonly string[];
   readonly #options: SourceOptions;
   readonly #parse: (line: Buffer) => RecordInput;
-  /** The files begun so far, with how many lines were read before each. */
+  /** The files opened so far, each with the number of lines read before it. */
   readonly #begun: { readonly name: string; readonly before: number }[] = [];
   #read = 0;
 
@@ -82,7 +84,10 @@ export class RecordSource {
     }
   }
 
-  /** Lines, or whole files, as they are read. Their places are counted from 1 on, over all files. @throws CommandFailure */
+  /**
+   * Yields batches of lines, or whole files. Line numbers start at 1 and continue across files. @throws
+   * CommandFailure
+   */
   async *pieces(): AsyncGenerator<readonly Buffer[], void, void> {
     for (const file of this.#files) {
       this.#begun.push({ name: file === '-' ? 'standard input' : file, before: this.#read });
@@ -93,7 +98,7 @@ export class RecordSource {
       }
       const stream: Readable = file === '-' ? process.stdin : createReadStream(file);
       for await (const lines of splitLines(chunks(stream, this.#options))) {
-        // What is left of a line where reading was ended is no line.
+        // Discard a partial line if reading was aborted.
         if (this.#options.signal.aborted) return;
         this.#read += lines.length;
         yield lines;
@@ -101,7 +106,7 @@ export class RecordSource {
     }
   }
 
-  /** undefined: a line to be passed over. @throws CommandFailure that names the line which is no record */
+  /** Returns undefined for a skipped line. @throws CommandFailure that names the invalid line */
   record(line: Buffer, place: number): RecordInput | undefined {
     const { format, onBadLine } = this.#options;
     if (format === 'json' && isBlank(line)) return undefined;
@@ -120,14 +125,14 @@ export class RecordSource {
     }
   }
 
-  /** What a person calls the place. */
+  /** Returns the file name and line number, for messages. */
   where(place: number): string {
     const { name, before } = this.#begun.findLast((file) => file.before < place)!;
     return this.#options.format === 'files' ? name : `${name}, line ${place - before}`;
   }
 }
 
-/** What the stream brings, until the signal ends it. */
+/** Yields the stream's chunks until it ends or the signal aborts. */
 async function* chunks(
   stream: Readable,
   { signal, onRead }: SourceOptions,
@@ -155,7 +160,7 @@ async function whole(file: string): Promise<Buffer> {
   }
 }
 
-/** @throws LineError: other encodings would come out as other bytes */
+/** @throws LineError if the line is not valid UTF-8, because decoding it would change its bytes */
 function utf8(line: Buffer): string {
   const text = textOf(line);
   if (text === undefined) throw new LineError('it is no UTF-8');

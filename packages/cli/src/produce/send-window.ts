@@ -1,12 +1,15 @@
-// Sends under way, bounded in number and bytes, and where each of them came from.
+// Bounds the number and total size of in-flight sends, and remembers the input line of each.
 //
-//   slice of at most 1024 sends ──> one pair of handlers for all of them; their promises are looked at again only if one of them failed
+// Sends are grouped into slices of at most 1024. All sends of a slice share one pair of promise handlers, and
+// their promises are inspected individually only if one of them fails.
 //
-// Must stay true: nothing but what the producer itself makes is made for each send; what is settled is kept by nobody.
+// Invariants:
+// - The window allocates no closure or object per send.
+// - A slice is released once all its sends have succeeded.
 
-/** Sends that may wait for their acknowledgement. */
+/** Maximum number of unacknowledged sends. */
 const MAX_WAITING = 20_000;
-/** Bytes that they may have together; one larger record goes alone. */
+/** Maximum total size of unacknowledged sends. A larger record is sent on its own. */
 const MAX_WAITING_BYTES = 32 * 1024 * 1024;
 const SLICE_SENDS = 1024;
 const SLICE_BYTES = 1024 * 1024;
@@ -34,7 +37,7 @@ export class SendWindow<Sent> {
   #bytes = 0;
   #wake: (() => void) | undefined;
 
-  /** `onFailure` is called at the first failure. */
+  /** `onFailure` is called once, at the first failure. */
   constructor(done: (sent: Sent) => void, onFailure: () => void = () => {}) {
     this.#done = done;
     this.#onFailure = onFailure;
@@ -44,7 +47,10 @@ export class SendWindow<Sent> {
     return this.#failed.size > 0;
   }
 
-  /** Takes a send in; the promise, where there is one, resolves when the next may come. `place`: what a failure of it is told with. */
+  /**
+   * Tracks a send. If it returns a promise, await it before sending more. `lineNumber` identifies the send in
+   * failure().
+   */
   add(send: Promise<Sent>, bytes: number, place: number): Promise<void> | undefined {
     let slice = this.#slice;
     if (slice === undefined || slice.sends.length === SLICE_SENDS || slice.bytes >= SLICE_BYTES)
@@ -59,12 +65,15 @@ export class SendWindow<Sent> {
     return this.#until(() => this.#waiting <= MAX_WAITING / 2 && this.#bytes <= MAX_WAITING_BYTES / 2);
   }
 
-  /** Resolves when all have settled. */
+  /** Resolves when no send is in flight. */
   idle(): Promise<void> {
     return this.#until(() => this.#waiting === 0);
   }
 
-  /** Of all that failed, when all have settled, the first in the order of sending; or the one that it blames (`cause`). */
+  /**
+   * Returns the earliest failed send, or the failed send that caused it (its error's `cause`). Call it after
+   * idle().
+   */
   async failure(): Promise<SendFailure | undefined> {
     const failures: SendFailure[] = [];
     for (const { sends, places } of this.#failed) {
@@ -103,7 +112,7 @@ export class SendWindow<Sent> {
     this.#waiting--;
     if (++slice.settled === slice.sends.length) {
       this.#bytes -= slice.bytes;
-      // Nothing more may come into it: its bytes are no longer counted.
+      // The slice's bytes have been released, so it must not accept more sends.
       if (slice === this.#slice) this.#slice = undefined;
     }
     const wake = this.#wake;

@@ -1,6 +1,4 @@
-// Waiting that a signal cuts short: what is waited for goes on.
-
-/** Resolves with `wait`, or when the signal ends it. */
+/** Resolves when `promise` resolves or the signal aborts. Aborting does not cancel the underlying work. */
 export function untilEnd(wait: Promise<void>, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {

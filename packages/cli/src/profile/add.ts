@@ -1,4 +1,4 @@
-// `moldau profile add`: the connection options of this command line, under a name.
+// `moldau profile add`: saves the connection options of this command line under a name.
 
 import { resolve } from 'node:path';
 import type { Command } from 'commander';

@@ -1,4 +1,4 @@
-// Where profiles lie, read and written. JSON, so that no YAML parser is loaded for a command that connects.
+// The file is JSON so that connecting does not load a YAML parser.
 
 import { mkdirSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -9,7 +9,10 @@ import type { Profile, ProfileFile } from './profile.ts';
 
 const FOLDER_MODE = 0o700;
 
-/** `$MOLDAU_CONFIG`, else `moldau/profiles.json` in the user's configuration folder (XDG; APPDATA on Windows). */
+/**
+ * Returns `$MOLDAU_CONFIG`, or `moldau/profiles.json` in the user's config directory (XDG, or APPDATA on
+ * Windows).
+ */
 export function profilesPath(
   environment: Readonly<Record<string, string | undefined>> = process.env,
 ): string {
@@ -24,7 +27,7 @@ export function profilesPath(
   return join(folder, 'moldau', 'profiles.json');
 }
 
-/** No file: no profiles. @throws CommandFailure when it cannot be read */
+/** Returns no profiles if the file does not exist. @throws CommandFailure if it is unreadable or invalid */
 export function readProfiles(path: string = profilesPath()): ProfileFile {
   let text: string;
   try {

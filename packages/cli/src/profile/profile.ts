@@ -1,27 +1,28 @@
-// Profiles: how to connect to a cluster, by name, in one file of the user.
+// Profiles: named connection configs, stored in one file per user.
 //
-//   use: prod                       which one is taken where none is named
+//   use: prod                       the default profile
 //   profiles:
 //     prod:
 //       brokers: [a:9092, b:9092]
 //       tls: { ca: /etc/ssl/prod.pem }
 //       sasl: { mechanism: SCRAM-SHA-512, user: me, passwordEnv: PROD_PASSWORD }
 //
-// Must stay true: the file is the user's alone (mode 0600), replaced whole or not at all; a password lies in it only where the user
-// asked for that.
+// Invariants:
+// - Only the owner can read the file (mode 0600), and it is replaced atomically.
+// - A password is stored only if the user passed --sasl-password.
 
 import type { SaslMechanism } from '../command/connection-options.ts';
 
 export interface Profile {
   readonly brokers: readonly string[];
   readonly clientId?: string;
-  /** ms. */
+  /** Request timeout in ms. */
   readonly timeout?: number;
   readonly tls?: ProfileTls;
   readonly sasl?: ProfileSasl;
 }
 
-/** Files are absolute paths. */
+/** `ca`, `cert` and `key` are absolute file paths. */
 export interface ProfileTls {
   readonly ca?: string;
   readonly cert?: string;
@@ -43,7 +44,7 @@ export interface ProfileFile {
   readonly profiles: Readonly<Record<string, Profile>>;
 }
 
-/** The profile without its secrets, for showing. */
+/** Returns the profile with its password masked. */
 export function withoutSecrets(profile: Profile): Profile {
   if (profile.sasl?.password === undefined) return profile;
   return { ...profile, sasl: { ...profile.sasl, password: '********' } };

@@ -1,4 +1,5 @@
-// Whom a quota is for, as options: --user, --client, --ip; the word <default> stands for the default of that kind.
+// The options that select a quota entity: --user, --client and --ip. The value <default> selects the default
+// entity of that type.
 
 import type { Command } from 'commander';
 import type { QuotaEntity } from '@moldau/client/admin/quotas/quotas.ts';

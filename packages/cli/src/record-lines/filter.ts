@@ -1,10 +1,14 @@
-// Filters of `consume`: conditions on a record, all of which must hold.
+// The conditions of `consume --filter`. A record must match all of them.
 //
-//   key=o-1   key~^o-   value~error   header.trace=ab   json.total>100   json.user.name!=bob   header.retry   partition=3   offset>=100
+//   key=o-1   key~^o-   value~error   header.trace=ab   header.retry
+//   json.total>100   json.user.name!=bob   partition=3   offset>=100
 //
-//   = !=  the same text (numbers in JSON: the same number)      ~ !~  a regular expression      > >= < <=  numbers      none: is there
+//   = !=         text equality (numeric equality for JSON numbers)
+//   ~ !~         regular expression match
+//   > >= < <=    numeric comparison
+//   no operator  the field exists
 //
-// A header that a record has several times holds if one of them does; != and !~ if none of them is it.
+// For a repeated header, a condition matches if any value matches. With != and !~, every value must differ.
 
 import { usageFailure } from '../command/command-failure.ts';
 import { approximate, fieldAt, parsedValue } from './json-field.ts';
@@ -68,7 +72,7 @@ function fieldOf(subject: string): (record: RecordBytes) => Field {
   return (record) => record[subject as 'partition' | 'offset' | 'timestamp' | 'topic'];
 }
 
-/** Bytes that are no UTF-8 compare by their latin1 characters. */
+/** Bytes that are not valid UTF-8 are compared as latin1. */
 function asText(bytes: Uint8Array): string {
   return textOf(bytes) ?? Buffer.from(bytes).toString('latin1');
 }

@@ -42,7 +42,7 @@ export function parsedValue(value: Uint8Array | null): unknown {
   }
 }
 
-/** undefined: there is no such field. */
+/** Returns undefined if the field does not exist. */
 export function fieldAt(json: unknown, path: string): unknown {
   let at = json;
   for (const name of path.split('.')) {

@@ -4,7 +4,9 @@ import fc from 'fast-check';
 import { LineError, jsonRecord, parseJsonLine } from './json-line.ts';
 import { bytesOf, type RecordBytes } from './record-bytes.ts';
 
-/** Any bytes, text among them, with what is easily lost: byte order marks, NUL, line ends. */
+/**
+ * Arbitrary bytes and text, including values that are easily mangled: byte order marks, NUL and line endings.
+ */
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 40 }),
   fc.string({ unit: 'binary' }).map((text) => bytesOf(text)),

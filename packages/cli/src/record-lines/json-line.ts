@@ -1,18 +1,21 @@
-// Records as lines of JSON: what `consume -o json` writes and `produce --format json` reads.
+// The JSON lines format that `consume -o json` writes and `produce --format json` reads.
 //
-//   {"topic":"orders","partition":0,"offset":7,"timestamp":1764000000000,"key":"o-1","value":"{\"total\":12}","headers":[["trace","ab"]]}
+//   {"topic":"orders","partition":0,"offset":7,"timestamp":1764000000000,
+//    "key":"o-1","value":"{\"total\":12}","headers":[["trace","ab"]]}
 //
-//   text (UTF-8)   a string
-//   other bytes    {"base64":"…"}
-//   null           null: no key; as a value, a tombstone
+//   UTF-8 text    a string
+//   other bytes   {"base64":"…"}
+//   null          no key, or a tombstone value
 //
-// Must stay true: what was written and is read again has the same bytes, whatever they are. Only for reading: a value (or key) may be any
-// other JSON, which is sent as its JSON text; headers may be an object; an offset is ignored.
+// The reader is more lenient than the writer. A key or value may be any other JSON value, which is sent as
+// its JSON text. Headers may be an object. The offset is ignored.
+//
+// Invariant: writing a record and reading it back preserves every byte.
 
 import { approximate, parseExactJson } from './json-field.ts';
 import { bytesOf, textOf, type HeaderBytes, type RecordBytes, type RecordInput } from './record-bytes.ts';
 
-/** A JSON value that stands for bytes. */
+/** The JSON encoding of bytes. */
 export type JsonBytes = string | null | { readonly base64: string };
 
 export interface JsonRecord {
@@ -47,7 +50,7 @@ function jsonBytes(bytes: Uint8Array | null): JsonBytes {
   );
 }
 
-/** A line that is no record. */
+/** An input line that cannot be parsed as a record. */
 export class LineError extends Error {}
 
 const FIELDS = new Set(['topic', 'partition', 'offset', 'timestamp', 'key', 'value', 'headers']);
@@ -56,7 +59,7 @@ const FIELDS = new Set(['topic', 'partition', 'offset', 'timestamp', 'key', 'val
 export function parseJsonLine(line: string): RecordInput {
   let json: unknown;
   try {
-    // Files of Windows programs may begin with a byte order mark.
+    // Files written on Windows may start with a byte order mark.
     json = parseExactJson(line.startsWith('\uFEFF') ? line.slice(1) : line);
   } catch (error) {
     throw new LineError(`it is no JSON: ${(error as Error).message}`);
@@ -90,7 +93,7 @@ function wholeNumber(value: unknown, name: string): number | undefined {
   throw new LineError(`"${name}" is no whole number`);
 }
 
-/** ms since 1970, or ISO 8601. */
+/** Accepts a Unix timestamp in ms or an ISO 8601 string. */
 function timestampOf(value: unknown): number | undefined {
   if (typeof value !== 'string') return wholeNumber(value, 'timestamp');
   const timestamp = Date.parse(value);
@@ -110,7 +113,7 @@ function parseBytes(value: unknown, name: string): Uint8Array | null {
 
 function decodeBase64(text: string, name: string): Uint8Array {
   const bytes = Buffer.from(text, 'base64');
-  // Buffer.from skips what is no base64: compare, so that no byte is lost in silence.
+  // Buffer.from() silently skips invalid characters, so verify by re-encoding.
   if (bytes.toString('base64').replace(/=+$/, '') !== text.replace(/=+$/, '')) {
     throw new LineError(`"${name}" is no base64`);
   }

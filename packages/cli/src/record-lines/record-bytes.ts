@@ -1,10 +1,10 @@
-// A record as the command reads and writes it: bytes, whatever they mean.
+// Records as the CLI reads and writes them: raw bytes, with no deserialization.
 
 export interface RecordBytes {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
-  /** ms since 1970; -1 for none. */
+  /** Unix timestamp in ms, or -1 if there is none. */
   readonly timestamp: number;
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
@@ -13,7 +13,7 @@ export interface RecordBytes {
 
 export type HeaderBytes = readonly [name: string, value: Uint8Array | null];
 
-/** A record to send; what is undefined the producer or the command line decides. */
+/** A record to send. Undefined fields are filled in by the command line or the producer. */
 export interface RecordInput {
   readonly topic: string | undefined;
   readonly partition: number | undefined;
@@ -23,11 +23,11 @@ export interface RecordInput {
   readonly headers: readonly HeaderBytes[];
 }
 
-// A byte order mark is part of the bytes: what is read as text must come back as the same bytes.
+// ignoreBOM keeps a byte order mark in the text, so that re-encoding yields the same bytes.
 const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const encoder = new TextEncoder();
 
-/** The bytes as text; undefined when they are no UTF-8. */
+/** Returns undefined if the bytes are not valid UTF-8. */
 export function textOf(bytes: Uint8Array): string | undefined {
   try {
     return strict.decode(bytes);

@@ -1,15 +1,15 @@
-// A stream of bytes cut into lines. Must stay true: memory is bounded by one line, which has a limit; bytes stay as they are.
+// Splits a byte stream into lines without decoding it. Memory use is bounded by the maximum line length.
 
 import { CommandFailure } from '../command/command-failure.ts';
 import { EXIT } from '../command/exit-code.ts';
 
-/** In bytes: more than a broker takes as one record by default (1 MiB), by far. */
+/** Far above a broker's default record size limit of 1 MiB. */
 export const MAX_LINE_BYTES = 64 * 1024 * 1024;
 
 const LINE_FEED = 10;
 const CARRIAGE_RETURN = 13;
 
-/** Lists of lines as they arrive, without their ends (`\n` or `\r\n`). The last may lack one. */
+/** Yields batches of lines without their terminators (`\n` or `\r\n`). The last line may be unterminated. */
 export async function* splitLines(
   source: AsyncIterable<Buffer>,
   maxBytes: number = MAX_LINE_BYTES,

@@ -1,11 +1,14 @@
-// The template of `consume -f`: kcat's letters, and some longer ones in braces.
+// The output template of `consume -f`. It supports kcat's placeholders and some longer ones in braces.
 //
-//   %t topic  %p partition  %o offset  %k key  %s value  %h headers (a=1,b=2)  %T timestamp in ms  %K %S sizes of key and value  %% itself
-//   %{time} timestamp as ISO 8601  %{header:NAME}  %{json:a.b} a field of the value, which is JSON  %{key:hex} %{value:hex} %{value:base64}
-//   \n \t \\ as usual
+//   %t topic   %p partition   %o offset   %k key   %s value   %h headers (a=1,b=2)
+//   %T timestamp in ms   %K key size   %S value size   %% a percent sign
+//   %{time} ISO 8601 timestamp   %{header:NAME}   %{json:a.b} a field of a JSON value
+//   %{key:hex}   %{value:hex}   %{value:base64}   \n \t \\
 //
-// Nothing ends a line but `\n`: a template that should has it at its end. Must stay true: keys and values come out byte for byte, except
-// on a terminal, where control characters are made visible.
+// No newline is added, so a template usually ends with `\n`.
+//
+// Invariant: keys and values are written byte for byte, except that control characters are escaped on a
+// terminal.
 
 import { fieldAt, parsedValue } from './json-field.ts';
 import type { RecordBytes } from './record-bytes.ts';
@@ -13,21 +16,21 @@ import { textOf } from './record-bytes.ts';
 import { timeText } from '../output/number-text.ts';
 import { usageFailure } from '../command/command-failure.ts';
 
-/** One part of the output of one record. */
+/** Renders one placeholder for a record. */
 type Part = (record: RecordBytes) => string | Uint8Array;
 
 export type Template = (record: RecordBytes) => Uint8Array;
 
 export interface TemplateOptions {
-  /** What stands for null. Default: nothing. */
+  /** The text to print for null. Default: the empty string. */
   readonly nullText?: string;
-  /** Changes text that comes from records before it reaches a terminal. */
+  /** Sanitizes record text before it is written to a terminal. */
   readonly clean?: (text: string) => string;
 }
 
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', t: '\t', r: '\r', '0': '\0', '\\': '\\' };
 
-/** @throws CommandFailure for a template that cannot be understood */
+/** @throws CommandFailure if the template is invalid */
 export function parseTemplate(text: string, options: TemplateOptions = {}): Template {
   const parts: (string | Part)[] = [];
   const pattern = /\\(.)|%\{([^}]*)\}|%(.)|([^\\%]+)|(.)/gs;

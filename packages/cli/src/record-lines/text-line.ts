@@ -1,18 +1,18 @@
-// Lines of text as records: the line is the value, or `key<separator>value`.
+// Parses text lines as records. A line is either a value or `key<separator>value`.
 //
-// With `tombstones` an empty value is null: `o-1:` deletes the key o-1 from a compacted topic.
+// With `tombstones`, an empty value becomes null, so `o-1:` deletes the key o-1 from a compacted topic.
 
 import { LineError } from './json-line.ts';
 import type { HeaderBytes, RecordInput } from './record-bytes.ts';
 
 export interface TextLineForm {
-  /** undefined: no keys. */
+  /** If undefined, records have no key. */
   readonly keySeparator: string | undefined;
   readonly tombstones: boolean;
   readonly headers: readonly HeaderBytes[];
 }
 
-/** A parser of lines, as bytes so that other encodings than UTF-8 stay what they are. */
+/** Creates a line parser. It works on bytes, so encodings other than UTF-8 are preserved. */
 export function textLineParser(form: TextLineForm): (line: Buffer) => RecordInput {
   const separator = form.keySeparator === undefined ? undefined : Buffer.from(form.keySeparator);
   const record = (key: Uint8Array | null, value: Uint8Array): RecordInput => ({

@@ -1,4 +1,4 @@
-// `moldau rules add`: in plain words, or by options as Kafka's own tool has them.
+// `moldau acls add`: creates ACLs from a sentence, or from options like those of kafka-acls.sh.
 
 import type { Command } from 'commander';
 import type { Acl } from '@moldau/client/admin/security/acls.ts';
@@ -63,7 +63,7 @@ function rulesOf(options: RuleOptions): readonly Required<Acl>[] {
   }));
 }
 
-/** In options, as in Kafka, `orders-*` would be a name that nothing has, and the rule would allow or deny nothing. */
+/** In options, as in Kafka, `orders-*` is a literal name. Such an ACL would match nothing. */
 function refusePattern(name: string, { prefixed }: RuleOptions): void {
   if (name === '*' || !name.endsWith('*')) return;
   const beginning = name.slice(0, -1);

@@ -1,5 +1,5 @@
-// `moldau rules explain`: who may do what, and which rule decides it. The rules are fetched from the brokers and asked with the broker's own authorizer, so
-// what is said here is what happens there; nothing is tried.
+// `moldau acls explain`: shows which operations a principal may perform and which ACL decides each. It
+// fetches the ACLs and evaluates them locally with the broker's own authorizer. No operation is attempted.
 
 import type { Command } from 'commander';
 import {
@@ -18,7 +18,7 @@ import { clientCommand, runs, type CommandContext } from '../command/client-comm
 import { nameOfPrincipal, phraseOf, principalFrom } from './phrase.ts';
 import { addAboutOptions, resourceOf, type AboutOptions, type AclResource } from './rule-options.ts';
 
-/** What there is to do with each kind of thing. */
+/** The operations that apply to each resource type. */
 const OPERATIONS: Readonly<Partial<Record<AclResourceType, readonly string[]>>> = {
   topic: ['read', 'write', 'create', 'delete', 'alter', 'describe', 'describe-configs', 'alter-configs'],
   group: ['read', 'delete', 'describe', 'describe-configs', 'alter-configs'],
@@ -41,7 +41,7 @@ interface ExplainOptions extends AboutOptions {
   readonly from?: string;
 }
 
-/** One line of the answer. */
+/** One row of the output. */
 export interface Explained {
   readonly user: string;
   readonly operation: string;
@@ -88,7 +88,7 @@ export function addRulesExplain(parent: Command): void {
     );
 }
 
-/** What decides beside the rules. */
+/** The broker configs that affect authorization. */
 export interface Policy {
   readonly superUsers: ReadonlySet<string>;
   readonly allowEveryoneIfNoAclFound: boolean;
@@ -110,7 +110,10 @@ async function policyOf(admin: Admin, context: CommandContext): Promise<Policy> 
   };
 }
 
-/** Every operation on the resource, for the user or for all whom rules name. */
+/**
+ * Evaluates every operation on the resource, for `user` or for all principals that have an ACL on this
+ * resource type.
+ */
 export function explainRules(
   acls: readonly Required<Acl>[],
   policy: Policy,
@@ -151,7 +154,7 @@ export function explainRules(
   );
 }
 
-/** `alter-configs` is ALTER_CONFIGS. */
+/** Looks up a code by its CLI name: `alter-configs` is ALTER_CONFIGS. */
 function code(codes: Readonly<Record<string, number>>, name: string): number {
   return codes[name.toUpperCase().replaceAll('-', '_')] ?? 0;
 }

@@ -1,4 +1,4 @@
-// `moldau rules list`.
+// `moldau acls list`.
 
 import type { Command } from 'commander';
 import { clientCommand, runs } from '../command/client-command.ts';

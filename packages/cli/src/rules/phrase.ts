@@ -1,14 +1,15 @@
-// Access rules in plain words, both ways:
+// Parses and formats ACLs as sentences:
 //
-//   alice may read topic orders-*          User:alice, allow, READ, topics whose names begin with "orders-"
-//   alice may read,write topic orders      two rules
-//   everyone may not delete topic *        User:*, deny, DELETE, every topic
+//   PRINCIPAL may [not] OPERATIONS TYPE NAME [from HOST]
+//
+//   alice may read topic orders-*          User:alice, ALLOW, READ, topics with the prefix "orders-"
+//   alice may read,write topic orders      two ACLs
+//   everyone may not delete topic *        User:*, DENY, DELETE, every topic
 //   bob may do anything with group b from 10.0.0.7
 //   carol may alter cluster
 //
-//   WHO may [not] OPERATIONS KIND NAME [from HOST]
-//
-// Must stay true: what `phraseOf` says of a rule is read back as the same rule. A name that really ends with * cannot be said so; options can.
+// Invariant: the output of `formatAclSentence` parses back to the same ACL. The exception is a literal name
+// that ends in *, which only options can express.
 
 import type { Acl, AclOperation, AclResourceType } from '@moldau/client/admin/security/acls.ts';
 import { ACL_OPERATIONS } from '@moldau/client/admin/security/operations.ts';
@@ -26,12 +27,12 @@ export const CLUSTER_NAME = 'kafka-cluster';
 const EVERYONE = 'everyone';
 const EVERYONE_PRINCIPAL = 'User:*';
 const ANYTHING = 'anything';
-/** Words that make a sentence of it, and say nothing. */
+/** Words that make a sentence readable and are otherwise ignored. */
 const FILLERS: ReadonlySet<string> = new Set(['do', 'with', 'the', 'to', 'on', 'and', 'of']);
 const FORM =
   'It is: WHO may [not] OPERATIONS KIND NAME [from HOST], such as: alice may read,write topic orders-*';
 
-/** The rules that a sentence makes, one for each operation. @throws CommandFailure */
+/** Parses a sentence into one ACL per operation. @throws CommandFailure */
 export function rulesFrom(words: readonly string[]): readonly Required<Acl>[] {
   const [who, may, ...rest] = words.join(' ').split(/\s+/);
   if (who === undefined || who === '' || may?.toLowerCase() !== 'may')
@@ -102,20 +103,20 @@ export function operationFrom(text: string): AclOperation {
   return operation;
 }
 
-/** `alice` is `User:alice`: nobody's name is a type of principals. */
+/** Adds the `User:` type to a bare name, and maps `everyone` to `User:*`. */
 export function principalFrom(text: string): string {
   if (text === EVERYONE) return EVERYONE_PRINCIPAL;
   return text.includes(':') ? text : `User:${text}`;
 }
 
-/** As short as it can be said. */
+/** Returns the shortest name that parsePrincipal() maps back to this principal. */
 export function nameOfPrincipal(principal: string): string {
   if (principal === EVERYONE_PRINCIPAL) return EVERYONE;
   const name = principal.replace(/^User:/, '');
   return name.includes(':') || name === EVERYONE ? principal : name;
 }
 
-/** The parts of the sentence that says the rule. */
+/** Returns the parts of the sentence that describes the ACL. */
 export function wordsOf(acl: Required<Acl>): {
   readonly who: string;
   readonly may: string;

@@ -1,4 +1,4 @@
-// `moldau rules remove`: the rules that a sentence says, or all that are as the options say.
+// `moldau acls remove`: deletes the ACLs described by a sentence, or all ACLs that match the options.
 
 import type { Command } from 'commander';
 import type { AclFilter } from '@moldau/client/admin/security/acls.ts';

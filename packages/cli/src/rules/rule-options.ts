@@ -1,4 +1,5 @@
-// Access rules as options: about what (--topic, --group, --cluster, …), for whom (--principal), what (--operation), allow or deny.
+// The options that describe an ACL: resource (--topic, --group, --cluster, …), principal, host, operation and
+// permission.
 
 import { Option, type Command } from 'commander';
 import type { Acl, AclOperation, AclResourceType } from '@moldau/client/admin/security/acls.ts';
@@ -8,7 +9,7 @@ import type { TableView } from '../output/output.ts';
 import { gatherList } from '../values/count.ts';
 import { CLUSTER_NAME, operationFrom, principalFrom, wordsOf } from './phrase.ts';
 
-/** What a rule is about. */
+/** The options that select a resource. */
 export interface AboutOptions {
   readonly topic?: string;
   readonly group?: string;
@@ -50,7 +51,7 @@ export interface AclResource {
   readonly resourceName: string;
 }
 
-/** What it is about; undefined: nothing was named. @throws CommandFailure for more than one */
+/** Returns undefined if no resource is specified. @throws CommandFailure if more than one is */
 export function resourceOf(options: AboutOptions): AclResource | undefined {
   const named: AclResource[] = [];
   const add = (resourceType: AclResourceType, resourceName: string | undefined): void => {
@@ -74,7 +75,7 @@ export function operationsOf(options: RuleOptions): readonly AclOperation[] {
   return (options.operation ?? []).map(operationFrom);
 }
 
-/** Rules as the sentences that they are, in columns. */
+/** Creates a table whose rows read as ACL sentences. */
 export function rulesTable(acls: readonly Required<Acl>[], empty: string): TableView {
   return {
     columns: [{ head: 'who', shrinkTo: 12 }, 'may', { head: 'what', shrinkTo: 20 }, 'from'],
@@ -86,7 +87,7 @@ export function rulesTable(acls: readonly Required<Acl>[], empty: string): Table
   };
 }
 
-/** The filter that the options are, when rules are looked for. */
+/** Converts the options to a filter for listing or deleting ACLs. */
 export function filterOf(options: RuleOptions): Partial<Required<Acl>> {
   const operations = operationsOf(options);
   if (operations.length > 1) throw usageFailure('Here one --operation at most.');

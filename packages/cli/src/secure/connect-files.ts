@@ -1,4 +1,5 @@
-// Ready configurations for clients of a secured broker, to be copied or used as they are. Those with the password in them are the owner's alone.
+// Writes ready-to-use client configs for a secured broker. Files that contain the password are readable only
+// by their owner.
 import type { Profile, ProfileFile } from '../profile/profile.ts';
 import { readProfiles, writeProfiles } from '../profile/profile-store.ts';
 import type { SecurityFolder } from './security-folder.ts';
@@ -56,18 +57,21 @@ export function writeConnectFiles(folder: SecurityFolder, broker: string): void 
   );
 }
 
-/** Who has MOLDAU_CONFIG there keeps his own profiles in it, too. */
+/** Preserves other profiles, because a user may point MOLDAU_CONFIG at this file and add more. */
 function writeProfile(path: string, admin: Profile): void {
   let there: ProfileFile = { profiles: {} };
   try {
     there = readProfiles(path);
   } catch {
-    // Damaged. That must not keep a broker from starting.
+    // An invalid profiles file must not prevent the broker from starting.
   }
   writeProfiles({ use: there.use ?? ADMIN, profiles: { ...there.profiles, [ADMIN]: admin } }, path);
 }
 
-/** Said once, when the authority is new. It names files, and no password: a terminal is remembered. */
+/**
+ * Returns the instructions printed once, when the CA is created. They contain no password, because terminal
+ * output is often kept.
+ */
 export function howToConnect(folder: SecurityFolder, broker: string): string {
   return `
 ${broker} speaks TLS, asks for a log-in, and allows nothing that was not granted.

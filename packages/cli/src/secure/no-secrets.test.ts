@@ -1,4 +1,5 @@
-// Secrets are planted wherever the broker is given some, and looked for in all that it says: log at its most talkative, answers, errors, refused starts, a crash.
+// Plants secrets wherever the broker accepts them, then searches for them in all its output: trace logs,
+// responses, errors, startup failures and a crash.
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,7 +7,7 @@ import { test } from 'node:test';
 import { connect } from '@moldau/client';
 import { Serving, temporaryFolder } from './serving-fixture.ts';
 
-/** In every secret, so that a part of one is found, too. */
+/** Part of every planted secret, so that a partial leak is found too. */
 const MARK = 'pl4nted';
 const secret = (where: string): string => `${MARK}-${where}`;
 

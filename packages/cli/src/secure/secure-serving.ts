@@ -1,8 +1,11 @@
-// `moldau serve --secure`: the settings that lock a broker, made from what lies in its security folder; the first user; and certificates that are renewed in time.
+// `moldau serve --secure`: derives the broker's security configs from its security directory, creates the
+// admin user and renews the broker certificate before it expires.
 //
-//   TLS with the broker's own certificate, SCRAM, nothing allowed unless granted, the user "admin" may do all
+// The broker gets TLS with its own certificate, SCRAM authentication, deny-by-default ACLs and the super user
+// "admin".
 //
-// Must stay true: a setting that somebody gives himself is stronger than one of these, but for the listener, which is what --secure is about.
+// Invariant: configs that the user sets override these defaults. The exception is the listener, which
+// --secure always defines.
 import { createHmac } from 'node:crypto';
 import type { RunningBrokers } from '@moldau/broker';
 import { ensureUser } from '@moldau/broker/first-user.ts';
@@ -13,17 +16,21 @@ import { howToConnect, writeConnectFiles } from './connect-files.ts';
 import { ADMIN, ownHosts, SecurityFolder } from './security-folder.ts';
 
 const PROTOCOL = 'SASL_SSL';
-/** How often the broker looks whether its certificate is worn. */
+/** How often to check whether the certificate is near expiry. */
 export const LOOK_MS = 12 * 3_600_000;
 
 export interface SecureServing {
-  /** `key=value` each, weaker than those that were given. */
+  /** `key=value` defaults that the user's configs override. */
   readonly settings: readonly string[];
-  /** To be called when the brokers run: nobody can log in before. @throws Error when another broker's administrator is there, whose password is not in the folder */
+  /**
+   * Creates the admin user and the client configs. Call it once the brokers run; no client can authenticate
+   * before then.
+   * @throws Error if the admin user already exists and its password is not in the security directory
+   */
   started(running: RunningBrokers): Promise<void>;
 }
 
-/** Why these settings and --secure do not go together. */
+/** Returns an error message if the configs conflict with --secure. */
 export function secureProblem({ given }: BrokerSettings): string | undefined {
   const own = ['listeners', 'advertised.listeners'].find((name) => given.has(name));
   return own === undefined
@@ -71,7 +78,7 @@ export function secureServing(options: {
   };
 }
 
-/** All brokers with the same authority have the same one. */
+/** Derives the delegation token key from the CA key, so that all brokers with the same CA agree on it. */
 const tokenKey = ({ authority }: SecurityFolder): string =>
   createHmac('sha256', authority.key).update('delegation tokens').digest('base64url');
 
@@ -80,7 +87,7 @@ const unknownAdmin = ({ path }: SecurityFolder): string =>
   `In a cluster, copy ca.pem, ca.key and admin.password there from that folder of a broker that was started with --secure, so that all have one authority; ` +
   `else write his password to ${path}/admin.password. Then start again.`;
 
-/** The broker takes up a new certificate by itself when the file changes. */
+/** Renews the certificate periodically. The broker reloads it when the file changes. */
 function keepFresh(folder: SecurityFolder, hosts: readonly string[], clock: Clock, logger: Logger): void {
   clock.setTimer(LOOK_MS, () => {
     try {
@@ -96,7 +103,7 @@ function keepFresh(folder: SecurityFolder, hosts: readonly string[], clock: Cloc
   });
 }
 
-/** Who listens everywhere is reached here. */
+/** Maps a wildcard listen address to localhost. */
 function reachable({ host, port }: Address): Address {
   return { host: ['0.0.0.0', '::', ''].includes(host) ? 'localhost' : host, port };
 }

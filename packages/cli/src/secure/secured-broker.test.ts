@@ -1,4 +1,4 @@
-// A secured broker as clients meet it: TLS, log-ins, rules, by our own client; and nothing secret in what it says.
+// Tests a secured broker (TLS, SASL and ACLs) through the Moldau client.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect, type Kafka } from '@moldau/client';
@@ -9,7 +9,7 @@ const code = (expected: string) => (error: unknown) => {
   return true;
 };
 
-/** As another user than the administrator. */
+/** Connects as a user other than the admin. */
 function as(connection: TestConnection, username: string, password: string): Kafka {
   const { tls, brokers } = connection;
   return connect({ brokers, tls: tls!, sasl: { mechanism: 'SCRAM-SHA-512', username, password } });

@@ -1,12 +1,16 @@
-// What a broker that is started with --secure keeps beside its data, made when it is missing:
+// The security directory of a broker started with --secure. Missing files are created at startup.
 //
-//   <data>/security/ca.pem, ca.key     its certificate authority: ten years
-//                   broker.pem         the broker's key and certificate: 90 days, renewed by the broker 30 days before
-//                   admin.password     of the first user; the broker keeps a hash, this file is for people and tools
-//                   ...                ready configurations for clients (connect-files.ts)
+//   <data>/security/ca.pem, ca.key    the CA, valid for ten years
+//                   broker.pem        the broker's key and certificate, valid for 90 days
+//                   admin.password    for people and tools; the broker stores only a hash
+//                   ...               ready-to-use client configs (connect-files.ts)
 //
-// Must stay true: the folder and all that holds a secret are the owner's alone from the first moment; a file is there whole or not at all; what is there stays,
-// so that who trusts the authority goes on trusting it.
+// The broker renews its certificate 30 days before it expires.
+//
+// Invariants:
+// - The directory and every secret file are accessible only to the owner, from the moment they are created.
+// - Files are written atomically.
+// - An existing CA is never replaced, so clients that trust it keep working.
 import { X509Certificate, randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { isIP } from 'node:net';
@@ -39,7 +43,7 @@ export class SecurityFolder {
     return join(this.path, name);
   }
 
-  /** There is a password of the first user. */
+  /** True if the admin password file exists. */
   get hasPassword(): boolean {
     return existsSync(this.file('admin.password'));
   }
@@ -55,12 +59,12 @@ export class SecurityFolder {
     };
   }
 
-  /** Of the broker, as clients are shown it. */
+  /** The broker's certificate. */
   get certificate(): X509Certificate {
     return new X509Certificate(readFileSync(this.file('broker.pem')));
   }
 
-  /** Makes what is missing. @returns whether the authority is new, so that nobody trusts it yet */
+  /** Creates any missing files. @returns true if a new CA was created */
   prepare(hosts: readonly string[], nowMs: number): boolean {
     mkdirSync(this.path, { recursive: true, mode: OWNERS_FOLDER });
     chmodSync(this.path, OWNERS_FOLDER);
@@ -77,13 +81,18 @@ export class SecurityFolder {
     return isNew;
   }
 
-  /** Takes back what `prepare` has made. @param authority it is new, too */
+  /**
+   * Removes the files that `prepare` created. @param includeCa also remove the CA and the broker certificate
+   */
   forget(authority: boolean): void {
     const made = ['admin.password', ...(authority ? ['ca.pem', 'ca.key', 'broker.pem'] : [])];
     for (const name of made) rmSync(this.file(name), { force: true });
   }
 
-  /** A new certificate for the broker where the old one is worn or lacks a host. @returns whether there is a new one */
+  /**
+   * Issues a new broker certificate if the current one is near expiry or lacks one of `hosts`. @returns true
+   * if it issued one
+   */
   renew(hosts: readonly string[], nowMs: number, always = false): boolean {
     const known = existsSync(this.file('broker.pem')) ? hostsOf(this.certificate) : [];
     const isWorn =
@@ -95,13 +104,13 @@ export class SecurityFolder {
     return true;
   }
 
-  /** @param mode default: for the owner alone */
+  /** @param mode file mode (default: accessible only to the owner) */
   write(name: string, text: string, mode?: number): void {
     writeOwnersFile(this.file(name), text, mode);
   }
 }
 
-/** The names and addresses that a certificate is for, as they were given. */
+/** Returns the host names and IP addresses in the certificate's subject alternative names. */
 export function hostsOf({ subjectAltName = '' }: X509Certificate): readonly string[] {
   return subjectAltName
     .split(', ')
@@ -110,16 +119,16 @@ export function hostsOf({ subjectAltName = '' }: X509Certificate): readonly stri
     .filter((host) => host !== '');
 }
 
-/** An IPv6 address has many forms: the short one. */
+/** Lower-cases a host name, or converts an IPv6 address to its canonical short form. */
 export function plainHost(host: string): string {
   return isIP(host) === 6 ? new URL(`http://[${host}]`).hostname.slice(1, -1) : host.toLowerCase();
 }
 
-/** Every name and address by which this machine may be reached. */
+/** Returns all host names and IP addresses of this machine, plus `extraHosts`. */
 export function ownHosts(...more: readonly (string | undefined)[]): readonly string[] {
   const addresses = Object.values(networkInterfaces())
     .flat()
-    // Link-local addresses need a zone, which no certificate has.
+    // Link-local addresses need a zone id, which a certificate cannot contain.
     .flatMap((each) => (each === undefined || /^fe80/i.test(each.address) ? [] : [each.address]));
   const all = ['localhost', '127.0.0.1', '::1', hostname(), ...addresses, ...more];
   return [...new Set(all.flatMap((host) => (host === undefined ? [] : [plainHost(host)])))].filter(

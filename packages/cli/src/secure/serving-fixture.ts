@@ -1,4 +1,4 @@
-// `moldau serve` as a process of its own, for tests of what it says and asks for.
+// Runs `moldau serve` as a child process and captures its output.
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -11,9 +11,9 @@ const MAIN = fileURLToPath(new URL('../main.ts', import.meta.url));
 
 export class Serving {
   readonly #child: ChildProcessWithoutNullStreams;
-  /** Its exit code. */
+  /** Resolves with the exit code. */
   readonly ended: Promise<number | null>;
-  /** All of its output. */
+  /** Everything written to stdout and stderr so far. */
   said = '';
 
   constructor(t: TestContext, data: string, ...args: readonly string[]) {
@@ -24,7 +24,7 @@ export class Serving {
     t.after(() => this.stop());
   }
 
-  /** Where it listens. */
+  /** Waits for the READY line and returns its addresses. */
   async ready(): Promise<string> {
     for (;;) {
       const address = /^READY (\S+)$/m.exec(this.said)?.[1];

@@ -1,4 +1,5 @@
-// `moldau tokens`: delegation tokens, with which somebody logs in for a user for a while without his password.
+// `moldau tokens`: manages delegation tokens, which let a client authenticate as a user for a limited time
+// without that user's password.
 
 import type { Command } from 'commander';
 import type { Admin } from '@moldau/client/admin/admin.ts';
@@ -103,13 +104,12 @@ export function addTokensEnd(parent: Command): void {
     );
 }
 
-/** All but the secret. */
 function shown(token: DelegationToken): Omit<DelegationToken, 'hmac'> {
   const { tokenId, owner, requester, renewers, issuedAt, expiresAt, maxAt } = token;
   return { tokenId, owner, requester, renewers, issuedAt, expiresAt, maxAt };
 }
 
-/** Brokers know a token by its secret. @throws CommandFailure */
+/** Looks up a token's HMAC, by which brokers identify it. @throws CommandFailure */
 async function secretOf(tokens: Admin['tokens'], { call }: CommandContext, id: string): Promise<Uint8Array> {
   const token = (await tokens.list(call)).find(({ tokenId }) => tokenId === id);
   if (token === undefined)

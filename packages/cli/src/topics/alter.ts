@@ -1,4 +1,4 @@
-// `moldau topics alter`: settings of topics. (More partitions: `add-partitions`.)
+// `moldau topics alter`: changes topic configs. `add-partitions` changes the partition count.
 
 import type { Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';

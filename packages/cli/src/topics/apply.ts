@@ -1,4 +1,5 @@
-// `moldau topics apply -f topics.yaml`: makes topics as a file declares them, and says what that takes.
+// `moldau topics apply -f topics.yaml`: creates, updates and deletes topics to match a file, and shows the
+// plan.
 
 import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';

@@ -1,14 +1,15 @@
-// Which topics a command is about: names, or patterns with * and ?.
+// Resolves the topic and partition arguments of a command: names, patterns with * and ?, and
+// `topic:partition`.
 
 import type { Admin } from '@moldau/client/admin/admin.ts';
 import { notFound } from '../command/command-failure.ts';
 
-/** Whether the text is a pattern rather than a name: topics never have these characters. */
+/** Returns true if the text contains * or ?, which topic names cannot contain. */
 export function isPattern(text: string): boolean {
   return /[*?]/.test(text);
 }
 
-/** `orders-*` as a regular expression over the whole name. */
+/** Converts a pattern such as `orders-*` to an anchored regular expression. */
 export function patternOf(text: string): RegExp {
   const source = text
     .replace(/[.+^${}()|[\]\\]/g, '\\$&')
@@ -18,8 +19,9 @@ export function patternOf(text: string): RegExp {
 }
 
 /**
- * The names that were given, and those that patterns match. Internal topics are matched only where the pattern begins with `__`.
- * @throws CommandFailure when a pattern matches nothing
+ * Returns the literal names plus the topics that match the patterns. A pattern matches internal topics only
+ * if it starts with `__`.
+ * @throws CommandFailure if a pattern matches nothing
  */
 export async function chosenTopics(
   admin: Admin,
@@ -45,7 +47,10 @@ export async function chosenTopics(
   return [...chosen];
 }
 
-/** Those of the names that exist: nobody is to be asked about the others. @throws CommandFailure when none does */
+/**
+ * Returns the names that exist, so that a confirmation prompt lists only those. @throws CommandFailure if
+ * none exists
+ */
 export async function existingTopics(
   admin: Admin,
   names: readonly string[],

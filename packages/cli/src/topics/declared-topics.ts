@@ -1,15 +1,15 @@
-// A file that declares topics, for `moldau topics apply`:
+// Parses the topics file of `moldau topics apply`:
 //
 //   topics:
 //     orders:
 //       partitions: 12
 //       replicationFactor: 3
 //       configs: { retention.ms: 604800000, cleanup.policy: [compact, delete] }
-//       removeOtherConfigs: true      # settings not named go back to their defaults
-//     old-orders: { absent: true }    # to be deleted
+//       removeOtherConfigs: true      # reset unlisted configs to their defaults
+//     old-orders: { absent: true }    # delete this topic
 //
-// or a list: topics: [{ name: orders, partitions: 12 }].
-// JSON is YAML too. Several documents (`---`) are taken together.
+// `topics` may also be a list: [{ name: orders, partitions: 12 }]. JSON works too, because it is valid YAML.
+// Multiple documents (`---`) are combined.
 
 import type { DeclaredTopic } from '@moldau/client/admin/topics/topic-plan.ts';
 import { parseAllDocuments } from 'yaml';
@@ -17,7 +17,7 @@ import { usageFailure } from '../command/command-failure.ts';
 
 const KNOWN = ['partitions', 'replicationFactor', 'configs', 'removeOtherConfigs', 'absent'];
 
-/** @throws CommandFailure that names what is wrong, and where */
+/** @throws CommandFailure that names the invalid field */
 export function parseDeclaredTopics(text: string, file: string): readonly DeclaredTopic[] {
   const declared: DeclaredTopic[] = [];
   const documents = parseAllDocuments(text);
@@ -38,7 +38,7 @@ export function parseDeclaredTopics(text: string, file: string): readonly Declar
   return declared;
 }
 
-/** Topics by name, or a list of objects that have a `name`. */
+/** Accepts a map from topic name to declaration, or a list of declarations with a `name`. */
 function entriesOf(topics: unknown, file: string): readonly (readonly [string, unknown])[] {
   if (isObject(topics)) return Object.entries(topics);
   if (!Array.isArray(topics)) {

@@ -1,4 +1,5 @@
-// `moldau topics describe`: partitions with leaders, replicas and offsets, and the settings that differ from the defaults.
+// `moldau topics describe`: shows each partition's leader, replicas and offsets, and the topic's config
+// overrides.
 
 import type { Command } from 'commander';
 import type { Admin } from '@moldau/client/admin/admin.ts';
@@ -126,7 +127,7 @@ function viewOf(topics: readonly DescribedTopic[]): View {
   };
 }
 
-/** At most: compacted records and transaction markers count too. */
+/** The count is an upper bound, because it includes compacted offsets and transaction markers. */
 function recordsText({ offsets }: DescribedTopic): string {
   const known = offsets.flatMap(({ start, end }) => (start === null || end === null ? [] : [end - start]));
   const count = countText(known.reduce((sum, each) => sum + each, 0));

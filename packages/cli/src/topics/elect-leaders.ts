@@ -1,4 +1,4 @@
-// `moldau topics elect-leaders`: gives partitions their preferred leader back, or one that is not in sync when there is no other.
+// `moldau topics elect-leaders`: runs a preferred or unclean leader election.
 
 import type { Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';
@@ -6,7 +6,7 @@ import { clientCommand, destructive, runs } from '../command/client-command.ts';
 import { exitCodeFor } from '../command/outcomes.ts';
 import { partitionsOf } from './partition-argument.ts';
 
-/** The preferred one leads already, or there was nothing to decide. */
+/** Error codes which mean that the partition already has the right leader. */
 const NOTHING_TO_DO = new Set(['ELECTION_NOT_NEEDED']);
 
 export function addTopicsElectLeaders(parent: Command): void {

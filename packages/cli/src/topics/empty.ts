@@ -1,4 +1,4 @@
-// `moldau topics empty`: all records that are there now are deleted; the topic stays, and its offsets go on.
+// `moldau topics empty`: deletes all current records of topics. The topics remain, and offsets are not reset.
 
 import type { Command } from 'commander';
 import { clientCommand, destructive, runs } from '../command/client-command.ts';

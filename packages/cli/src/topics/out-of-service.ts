@@ -1,11 +1,12 @@
-// Which partitions it is no use to ask: they answer with errors that the client tries again until its time is up.
+// Identifies offline partitions. Commands skip them, because the client would retry their errors until it
+// times out.
 
 interface Placed {
   readonly leader: number;
   readonly offline: readonly number[];
 }
 
-/** Its leader is there, and cannot use its files. */
+/** Returns true if the partition has a leader, but the leader's replica is offline. */
 export function isOutOfService({ leader, offline }: Placed): boolean {
   return leader >= 0 && offline.includes(leader);
 }

@@ -1,15 +1,16 @@
-// Partitions as the command line names them: `orders:3` one of them, `orders` all of a topic.
-
 import type { Admin } from '@moldau/client/admin/admin.ts';
 import type { TopicPartition } from '@moldau/client';
 
-/** The partition of `orders:3`; undefined: the text is a topic's name alone. Names of topics have no colon. */
+/** Parses `orders:3`. Returns undefined for a plain topic name, which cannot contain a colon. */
 export function parsePartition(text: string): TopicPartition | undefined {
   const match = /^([^:]+):(\d{1,9})$/.exec(text);
   return match === null ? undefined : { topic: match[1]!, partition: Number(match[2]) };
 }
 
-/** All partitions that are meant. @throws KafkaError for a topic that is not there */
+/**
+ * Expands the arguments to partitions. A topic name means all its partitions. @throws KafkaError if a topic
+ * does not exist
+ */
 export async function partitionsOf(
   admin: Admin,
   given: readonly string[],

@@ -1,4 +1,4 @@
-// `moldau topics reassign`: moves replicas of partitions to other brokers, shows moves under way, ends them.
+// `moldau topics reassign`: starts, lists or cancels partition reassignments.
 
 import type { Command } from 'commander';
 import { usageFailure } from '../command/command-failure.ts';

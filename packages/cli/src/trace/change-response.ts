@@ -1,7 +1,8 @@
-// What a response has to say differently, so that a client goes on talking through the proxy:
+// Rewrites responses so that the client keeps using the proxy:
 //
-//   addresses of brokers   (Metadata, FindCoordinator, DescribeCluster, and endpoints in Produce, Fetch and share answers) become the proxy's
-//   versions of APIs       (ApiVersions) end where the codecs do, so that everything can be decoded
+// - Broker addresses are replaced with the proxy's, in Metadata, FindCoordinator and DescribeCluster
+//   responses and in the endpoints of Produce, Fetch and share responses.
+// - ApiVersions is capped at the versions that our codecs support, so that every message can be decoded.
 
 import { APIS, ApiKey } from '@moldau/protocol';
 
@@ -20,7 +21,10 @@ export interface Endpoint {
   readonly port: number;
 }
 
-/** Changes the message in place; whether anything was changed. `local`: where the proxy stands for a broker. */
+/**
+ * Rewrites the message in place and returns true if it changed. `toProxyAddress` maps a broker to its proxy
+ * listener.
+ */
 export async function changeResponse(
   apiKey: number,
   message: Record<string, unknown>,
@@ -43,7 +47,7 @@ function* endpointsIn(value: unknown): Generator<{ host: string; port: number }>
     return;
   }
   const { host, port } = value as { host?: unknown; port?: unknown };
-  // FindCoordinator has an empty address where there is no coordinator.
+  // FindCoordinator returns an empty address if there is no coordinator.
   if (typeof host === 'string' && typeof port === 'number' && host !== '' && port > 0) {
     yield value as { host: string; port: number };
   }

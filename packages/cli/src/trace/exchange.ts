@@ -1,6 +1,8 @@
-// What passes between a client and a broker, decoded: a request when it comes, its response when that comes.
+// Decodes the requests and responses that pass through the trace proxy.
 //
-// Must stay true: what cannot be decoded is passed on as it is and said to be so; passwords and tokens are never shown.
+// Invariants:
+// - A message that cannot be decoded is forwarded unchanged and reported as undecodable.
+// - Passwords and tokens are never printed.
 
 import {
   APIS,
@@ -15,17 +17,17 @@ import { API_CODECS } from '@moldau/protocol/generated/api-codecs.ts';
 import { requestHeader, type RequestHeader } from '@moldau/protocol/generated/request-header.ts';
 import { responseHeader } from '@moldau/protocol/generated/response-header.ts';
 
-/** A message on its way, decoded. */
+/** A decoded request or response. */
 export interface Decoded {
   readonly apiKey: number;
   readonly api: string;
   readonly version: number;
   readonly correlationId: number;
   readonly clientId: string | null;
-  /** undefined: it could not be decoded; `problem` says why. */
+  /** Undefined if decoding failed. `problem` then has the reason. */
   readonly message: Record<string, unknown> | undefined;
   readonly problem: string | undefined;
-  /** With its length. */
+  /** Frame size in bytes, including the length prefix. */
   readonly bytes: number;
 }
 
@@ -34,12 +36,15 @@ interface ApiMessages {
   readonly response: Codec<Record<string, unknown>>;
 }
 
-/** The codecs of an API, loaded when it is first seen. */
+/** Loads the codecs of an API on first use. */
 export function codecsOf(apiKey: number): Promise<ApiMessages | undefined> {
   return (API_CODECS[apiKey]?.() ?? Promise.resolve(undefined)) as Promise<ApiMessages | undefined>;
 }
 
-/** `frame`: behind its length. undefined: not even a header, as the tokens that follow SaslHandshake version 0. */
+/**
+ * Decodes a request frame without its length prefix. Returns undefined if it has no valid header, like the
+ * raw tokens that follow SaslHandshake v0.
+ */
 export async function decodeRequest(frame: Uint8Array): Promise<Decoded | undefined> {
   if (frame.length < 8) return undefined;
   const view = new DataView(frame.buffer, frame.byteOffset, frame.length);
@@ -77,11 +82,11 @@ function identity(header: RequestHeader): Pick<Decoded, 'apiKey' | 'version' | '
 
 const UNSUPPORTED_VERSION = 35;
 
-/** The response to `request`. */
+/** Decodes the response to `request`. */
 export async function decodeResponse(frame: Uint8Array, request: Decoded): Promise<Decoded> {
   const { apiKey, api, correlationId, clientId } = request;
   const codecs = await codecsOf(apiKey);
-  // A broker that does not know the version of ApiVersions answers in version 0 (KIP-511).
+  // A broker that does not support the ApiVersions version responds with v0 (KIP-511).
   const view = new DataView(frame.buffer, frame.byteOffset, frame.length);
   const refused =
     apiKey === ApiKey.ApiVersions && frame.length >= 6 && view.getInt16(4) === UNSUPPORTED_VERSION;
@@ -97,7 +102,7 @@ export async function decodeResponse(frame: Uint8Array, request: Decoded): Promi
   }
 }
 
-/** A response as it goes to the client: with its length. */
+/** Encodes a response frame, including its length prefix. */
 export async function encodeResponse(response: Decoded): Promise<Uint8Array | undefined> {
   const codecs = await codecsOf(response.apiKey);
   if (codecs === undefined || response.message === undefined) return undefined;

@@ -1,23 +1,27 @@
-// One connection of a client, passed on to a broker: frames are cut out of both directions, decoded, told, and sent on in their order.
+// Proxies one client connection to a broker. Frames in both directions are decoded, reported and forwarded in
+// order.
 //
-//   client ──frame──> decode ──> told ──> broker          as it came
-//   client <──frame── change <── decode <── broker        addresses changed
+//   client ──frame──> decode ──> report ──> broker          unchanged
+//   client <──frame── rewrite <── decode <── broker         addresses rewritten
 //
-// Must stay true: bytes keep their order in each direction; neither side is read faster than the other takes it; a frame has a limit.
+// Invariants:
+// - Bytes keep their order in each direction.
+// - Backpressure applies in both directions.
+// - Frame size is limited.
 
 import type { Socket } from 'node:net';
 import { decodeRequest, decodeResponse, encodeResponse, type Decoded } from './exchange.ts';
 
-/** In bytes; Kafka's own limit of a request is 100 MiB. */
+/** Kafka's default request size limit is 100 MiB. */
 const MAX_FRAME_BYTES = 256 * 1024 * 1024;
 
 export interface ConnectionEvents {
   request(request: Decoded): void;
-  /** `ms`: since the request was passed on. */
+  /** `ms` is the time since the request was forwarded. */
   response(response: Decoded, ms: number): void;
-  /** A frame that is no request: a token of an old SASL handshake. */
+  /** A frame that is not a Kafka message, such as a token after SaslHandshake v0. */
   opaque(bytes: number, direction: 'request' | 'response'): void;
-  /** Changes a response before it goes on; whether it did. */
+  /** Rewrites a response before it is forwarded. Returns true if it changed. */
   change(response: Decoded): Promise<boolean>;
 }
 
@@ -26,7 +30,9 @@ interface Pending {
   readonly at: number;
 }
 
-/** Passes everything on until one of the sides ends. Resolves with the reason when it was no orderly end. */
+/**
+ * Forwards frames until either side closes. Resolves with the error if the connection did not close cleanly.
+ */
 export async function proxyConnection(
   client: Socket,
   broker: Socket,
@@ -94,7 +100,7 @@ function drained(socket: Socket): Promise<void> {
   });
 }
 
-/** The frames of a stream, without their lengths. */
+/** Splits a stream into frames, without their length prefixes. */
 export async function* frames(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, void> {
   let chunks: Uint8Array[] = [];
   let gathered = 0;

@@ -1,20 +1,21 @@
-// A message in a few words, and as JSON. Works on any message by its field names: topics and partitions, errors, and the plain fields.
+// Formats any Kafka message as a one-line summary or as JSON. It recognizes topics, partitions and errors by
+// their field names.
 
 import { APIS, ApiKey, ErrorCode, errorName, uuidToString } from '@moldau/protocol';
 
-/** Fields whose bytes are secrets. */
+/** Fields that contain secrets. */
 const SECRET_FIELDS: ReadonlySet<string> = new Set(['authBytes', 'hmac', 'saltedPassword', 'salt']);
-/** Operations that nobody asked for. */
+/** The value of an authorized-operations field that was not requested. */
 const NOT_ASKED = -2_147_483_648;
 const MOST_NAMES = 4;
 const MOST_FIELDS = 6;
 
-/** Names of topics by their id, as far as messages have told both. */
+/** Topic names by topic id, learned from messages that contain both. */
 export type TopicNames = ReadonlyMap<string, string>;
-/** More topics than that keep their ids. */
+/** Beyond this many topics, ids are shown instead of names. */
 const MOST_TOPICS = 100_000;
 
-/** Remembers names that a message gives topic ids. */
+/** Records the topic id-to-name mappings in a message. */
 export function learnTopicNames(message: Record<string, unknown>, names: Map<string, string>): void {
   for (const list of Object.values(message)) {
     if (!Array.isArray(list)) continue;
@@ -32,7 +33,7 @@ export function learnTopicNames(message: Record<string, unknown>, names: Map<str
   }
 }
 
-/** For the line of a request or response. */
+/** Returns the one-line summary of a request or response. */
 export function summaryOf(
   apiKey: number,
   message: Record<string, unknown>,
@@ -44,7 +45,7 @@ export function summaryOf(
   return parts.filter((part) => part !== '').join('  ');
 }
 
-/** Codes of errors anywhere in it, with how often each comes. */
+/** Counts each non-zero error code anywhere in the message. */
 export function errorsIn(
   value: unknown,
   found: Map<number, number> = new Map(),
@@ -90,7 +91,7 @@ function bytesText(name: string, value: Uint8Array): string {
   return value.length === 16 && /id$/i.test(name) ? uuidToString(value) : `${value.length} B`;
 }
 
-/** `orders-0 (120 B) orders-1 and 7 more`. */
+/** Formats the topics and partitions of a message: `orders-0 (120 B) orders-1 and 7 more`. */
 function placesText(message: Record<string, unknown>, names: TopicNames): string {
   const places: string[] = [];
   let more = 0;
@@ -154,7 +155,10 @@ function detailOf(partition: Record<string, unknown>): string {
   return typeof leaderId === 'number' ? `→${leaderId}` : '';
 }
 
-/** The message for JSON: bytes as their number, ids as text, secrets not at all, what is unknown left out. */
+/**
+ * Converts a message for JSON output. Bytes become their length, UUIDs become text, secrets are masked and
+ * empty tagged fields are omitted.
+ */
 export function jsonOf(value: unknown, name = ''): unknown {
   if (SECRET_FIELDS.has(name)) return '***';
   if (value instanceof Uint8Array) {
@@ -180,7 +184,7 @@ export function jsonOf(value: unknown, name = ''): unknown {
   );
 }
 
-/** The key of an API by its name, however it is written. */
+/** Finds an API key by name, ignoring case, "-" and "_". */
 export function apiKeyOf(name: string): number | undefined {
   const plain = name.replace(/[-_]/g, '').toLowerCase();
   for (const api of Object.values(APIS))

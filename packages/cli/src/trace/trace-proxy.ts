@@ -1,4 +1,5 @@
-// The proxy: a listener for every broker, made when a response first names it, so that all of a client's traffic passes here.
+// The proxy behind `moldau trace`. It opens a listener for each broker when a response first names that
+// broker, so that all of a client's traffic passes through it.
 
 import { connect as connectPlain, createServer, type Server, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
@@ -32,7 +33,7 @@ export class TraceProxy {
     this.#options = options;
   }
 
-  /** Where clients are to connect to. */
+  /** Starts the bootstrap listener and returns its address. */
   async start(): Promise<Endpoint> {
     const { listen, broker } = this.#options;
     return (await this.#listenFor(broker, listen.port)).endpoint;
@@ -78,7 +79,7 @@ export class TraceProxy {
     for (const socket of [client, upstream]) {
       this.#sockets.add(socket);
       socket.on('close', () => this.#sockets.delete(socket));
-      // What is wrong is told by the loops that read; without a listener the process would end.
+      // The read loops report errors. This handler also keeps an 'error' event from crashing the process.
       socket.on('error', () => (socket === upstream ? client.destroy() : upstream.destroy()));
     }
     events.connected(connection, broker);

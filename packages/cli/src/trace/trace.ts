@@ -1,6 +1,6 @@
-// `moldau trace`: stands between clients and brokers and tells, line by line, what passes.
+// `moldau trace`: a proxy between clients and brokers that prints one line per request and response.
 //
-//   moldau trace --listen localhost:9999 --brokers broker:9092        then let the client connect to localhost:9999
+//   moldau trace --listen localhost:9999 --brokers broker:9092    then point the client at localhost:9999
 
 import { once } from 'node:events';
 import type { Command } from 'commander';

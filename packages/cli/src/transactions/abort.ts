@@ -1,7 +1,8 @@
-// `moldau transactions abort`: ends the open transaction of a transactional id; or one that hangs in a partition, open there though its
-// coordinator has forgotten it.
+// `moldau transactions abort`: aborts the open transaction of a transactional id, or a hanging transaction. A
+// hanging transaction is open in a partition but unknown to its coordinator.
 //
-// Must stay true: of a transaction that a coordinator knows no part is aborted alone: the rest might be committed.
+// Invariant: a transaction that its coordinator knows is never aborted in a single partition, because the
+// other partitions might commit.
 
 import type { Command } from 'commander';
 import type { Admin } from '@moldau/client/admin/admin.ts';
@@ -42,7 +43,7 @@ async function abortById(context: CommandContext, options: AbortOptions, id: str
       `Name it: moldau transactions abort ${id} PARTITION.`,
     );
   const { transactions } = await context.admin();
-  // An id that nobody uses would be made by fencing it.
+  // Describe the id first, because fencing an unknown id would create it.
   const { state, partitions } = await transactions.describe(id, context.call);
   if (state !== 'Ongoing')
     throw notFound(
@@ -108,7 +109,7 @@ async function openThere(
   );
 }
 
-/** @throws CommandFailure for a transaction that its coordinator will end */
+/** @throws CommandFailure if a coordinator knows the transaction and will complete it */
 async function refuseKnown(
   context: CommandContext,
   { transactions }: Admin,

@@ -1,4 +1,4 @@
-// `moldau transactions list`, and with --hanging those that nobody will end.
+// `moldau transactions list`: lists transactions, or finds hanging ones with --hanging.
 
 import type { Command } from 'commander';
 import { clientCommand, runs } from '../command/client-command.ts';

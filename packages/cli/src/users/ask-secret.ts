@@ -1,11 +1,11 @@
-// Asks for a secret on the terminal without showing what is typed.
+// Prompts for a secret on the terminal without echoing it.
 
 import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
 
 export async function askSecret(question: string, signal: AbortSignal): Promise<string> {
   process.stderr.write(question);
-  // readline echoes what is typed into its output: this one swallows it.
+  // readline echoes input to its output stream, so give it one that discards everything.
   const silent = new Writable({ write: (_chunk, _encoding, done) => done() });
   const lines = createInterface({ input: process.stdin, output: silent, terminal: true });
   try {

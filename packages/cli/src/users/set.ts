@@ -1,4 +1,5 @@
-// `moldau users set`: a user's SCRAM password, typed, made up, or from a file or the environment; never from the command line, where others see it.
+// `moldau users set`: sets a user's SCRAM password. The password is typed, generated, or read from a file or
+// the environment. It is never accepted on the command line, where other users could see it.
 
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -15,7 +16,7 @@ interface SetOptions {
   readonly passwordFile?: string;
 }
 
-/** 144 bits, which are 24 characters. */
+/** 144 bits, or 24 base64 characters. */
 const GENERATED_BYTES = 18;
 
 export function addUsersSet(parent: Command): void {

@@ -1,8 +1,7 @@
-// An address as people type it: `host:port`, `[::1]:port`.
 import type { Address } from '@moldau/runtime';
 import { InvalidArgumentError } from 'commander';
 
-/** For an option. @throws InvalidArgumentError */
+/** Parses `host:port` or `[::1]:port`. @throws InvalidArgumentError */
 export function parseAddress(text: string): Address {
   const match = /^(?:\[([^\]]+)\]|([^:]+)):(\d+)$/.exec(text);
   const port = Number(match?.[3]);

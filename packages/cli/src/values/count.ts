@@ -1,8 +1,8 @@
-// Whole numbers and lists of them, for options.
+// Parsers for option values: integers, lists, pairs, addresses, durations, times and sizes.
 
 import { InvalidArgumentError } from 'commander';
 
-/** A parser of whole numbers from `least` to `most`. */
+/** Creates a parser for integers from `min` to `max`, inclusive. */
 export function countFrom(least: number, most: number = Number.MAX_SAFE_INTEGER): (text: string) => number {
   return (text) => {
     const value = Number(text);
@@ -14,10 +14,10 @@ export function countFrom(least: number, most: number = Number.MAX_SAFE_INTEGER)
   };
 }
 
-/** Gathers an option that may be repeated. */
+/** Collects the values of a repeatable option. */
 export const gather = (value: string, all: readonly string[] = []): string[] => [...all, value];
 
-/** Gathers an option that may be repeated, or have its values with commas between. */
+/** Collects the values of a repeatable option, each of which may be a comma-separated list. */
 export const gatherList = (value: string, all: readonly string[] = []): string[] => [
   ...all,
   ...value
@@ -26,7 +26,7 @@ export const gatherList = (value: string, all: readonly string[] = []): string[]
     .filter((part) => part !== ''),
 ];
 
-/** `0,3,5-8` as numbers. @throws InvalidArgumentError */
+/** Parses a list with ranges, such as `0,3,5-8`. @throws InvalidArgumentError */
 export function parseNumbers(text: string): number[] {
   const numbers: number[] = [];
   for (const part of text.split(',')) {
@@ -41,7 +41,7 @@ export function parseNumbers(text: string): number[] {
   return [...new Set(numbers)];
 }
 
-/** `name=value` pairs. @throws InvalidArgumentError */
+/** Collects the `name=value` pairs of a repeatable option. @throws InvalidArgumentError */
 export function gatherPairs(
   text: string,
   all: Readonly<Record<string, string>> = {},

@@ -1,5 +1,3 @@
-// Durations as people type them: `500ms`, `30s`, `5m`, `2h`, `7d`, several together (`1h30m`), or a plain number of ms.
-
 import { InvalidArgumentError } from 'commander';
 
 const UNIT_MS: Readonly<Record<string, number>> = {
@@ -11,7 +9,10 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   w: 604_800_000,
 };
 
-/** In ms; undefined when the text is none. */
+/**
+ * Parses `500ms`, `30s`, `5m`, `2h`, `7d`, a combination (`1h30m`) or a plain number of ms. Returns ms, or
+ * undefined if the text is invalid.
+ */
 export function durationOf(text: string): number | undefined {
   if (/^\d+$/.test(text)) return Number(text);
   if (!/^(?:\d+(?:\.\d+)?(?:ms|[smhdw]))+$/.test(text)) return undefined;
@@ -22,7 +23,7 @@ export function durationOf(text: string): number | undefined {
   return Number.isSafeInteger(Math.round(sum)) ? Math.round(sum) : undefined;
 }
 
-/** For an option. @throws InvalidArgumentError */
+/** Like tryParseDuration, for options. @throws InvalidArgumentError */
 export function parseDuration(text: string): number {
   const duration = durationOf(text);
   if (duration === undefined) {

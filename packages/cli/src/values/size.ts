@@ -1,5 +1,3 @@
-// Sizes as people type them: `1048576`, `64k`, `10MB` (decimal), `1MiB` (binary).
-
 import { InvalidArgumentError } from 'commander';
 
 const UNIT_BYTES: Readonly<Record<string, number>> = {
@@ -16,7 +14,10 @@ const UNIT_BYTES: Readonly<Record<string, number>> = {
   gib: 1024 ** 3,
 };
 
-/** In bytes; undefined when the text is none. */
+/**
+ * Parses `1048576`, `64k`, `10MB` (decimal) or `1MiB` (binary). Returns bytes, or undefined if the text is
+ * invalid.
+ */
 export function sizeOf(text: string): number | undefined {
   const match = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(text);
   const unit = UNIT_BYTES[match?.[2]?.toLowerCase() ?? '-'];
@@ -25,7 +26,7 @@ export function sizeOf(text: string): number | undefined {
   return Number.isSafeInteger(size) ? size : undefined;
 }
 
-/** For an option. @throws InvalidArgumentError */
+/** Like tryParseSize, for options. @throws InvalidArgumentError */
 export function parseSize(text: string): number {
   const size = sizeOf(text);
   if (size === undefined) throw new InvalidArgumentError('It is a size such as 1000, 64KiB, 10MB or 1GiB.');

@@ -1,5 +1,5 @@
-// The admin: one object a client, every administrative API of Kafka grouped by what it is about. It keeps no state but the topics
-// it has just made, and loads an API when it is first called.
+// The admin client, which groups Kafka's admin APIs by resource. Each group is loaded on first use. The only
+// state is a record of recently created topics.
 
 import type { Cluster } from '../cluster/cluster.ts';
 import type { TopicPartition } from '../record.ts';
@@ -31,62 +31,72 @@ import type { FindHangingOptions, HangingTransaction } from './transactions/find
 import type { ListedTransaction, ListTransactionsOptions } from './transactions/list-transactions.ts';
 
 /**
- * Administration of a cluster.
- *
+ * Administers a Kafka cluster.
  *     await kafka.admin.topics.create({ topic: 'orders', partitions: 12 });
  *     const lag = await kafka.admin.groups.lag('billing');
  *
- * A method that is given one thing returns its value or throws its KafkaError. Given an array it returns `Results`: a value or an error for each,
- * and `orThrow()` for all or an error. A failure of the call as a whole is thrown either way. All calls take `{ signal, timeout }` (ms, default
- * 60,000) and repeat within that time what may succeed later: moved leaders, coordinators and controllers, lost connections, quotas.
+ * A method that receives a single item returns its value or throws a KafkaError. With an array, it returns
+ * `Results`, which holds a value or an error for each item. Use `orThrow()` to require that all items
+ * succeed. If the entire call fails, the method throws in both forms.
+ *
+ * Every method accepts `{ signal, timeout }`. The timeout is in milliseconds and defaults to 60,000. Within
+ * it, the client retries after leader, coordinator and controller changes, lost connections and quota
+ * violations.
  */
 export interface Admin {
   readonly topics: TopicsAdmin;
   readonly configs: ConfigsAdmin;
   readonly groups: GroupsAdmin;
   readonly offsets: OffsetsAdmin;
-  /** Limits of users, client ids and addresses. */
+  /** Quotas for users, client IDs and IP addresses. */
   readonly quotas: QuotasAdmin;
   readonly acls: AclsAdmin;
-  /** SCRAM users. */
+  /** SCRAM credentials (KIP-554). */
   readonly users: UsersAdmin;
   readonly transactions: TransactionsAdmin;
   readonly reassignments: ReassignmentsAdmin;
   readonly logDirs: LogDirsAdmin;
   readonly cluster: ClusterAdmin;
-  /** The quorum of controllers. */
+  /** The KRaft controller quorum. */
   readonly quorum: QuorumAdmin;
-  /** Delegation tokens. */
+  /** Delegation tokens (KIP-48). */
   readonly tokens: TokensAdmin;
-  /** Offsets of share groups; their members are told by `groups.describe`. */
+  /** Share group offsets (KIP-932). Use `groups.describe` for the members of a share group. */
   readonly shareGroups: ShareGroupsAdmin;
 }
 
 export interface OffsetsAdmin {
-  /** Where partitions begin, end, or reach a time. */
+  /** Looks up the earliest or latest offset of partitions, or the offset for a timestamp. */
   readonly list: OneOrMany<OffsetQuestion, OffsetAnswer, ListOffsetsOptions, TopicPartition>;
 }
 
 export interface TransactionsAdmin {
-  /** The transactional ids of all coordinators. */
+  /** Lists the transactional IDs on all coordinators (KIP-664). */
   list(options?: ListTransactionsOptions): Promise<readonly ListedTransaction[]>;
   readonly describe: OneOrMany<string, TransactionDescription, CallOptions>;
-  /** Who writes to partitions with a producer id. */
+  /** Describes the idempotent and transactional producers that write to partitions (KIP-664). */
   readonly describeProducers: OneOrMany<TopicPartition, readonly ActiveProducer[], DescribeProducersOptions>;
-  /** Ends what producers with these transactional ids have open, and lets none of them go on: their ids get a new epoch (KIP-618). */
+  /**
+   * Fences the producers with these transactional IDs by bumping their epoch, and aborts their open
+   * transactions (KIP-618).
+   */
   readonly fence: OneOrMany<string, FencedProducer, CallOptions>;
-  /** Ends a transaction that hangs in one partition. A last resort: see `findHanging`. */
+  /**
+   * Aborts a hanging transaction in one partition (KIP-664). Use it only as a last resort, after
+   * `findHanging`.
+   */
   abort(transaction: TransactionToAbort, options?: CallOptions): Promise<void>;
-  /** Transactions that nobody will end. */
+  /** Finds transactions that are open in a partition but that no coordinator will complete (KIP-664). */
   findHanging(options?: FindHangingOptions): Promise<readonly HangingTransaction[]>;
 }
 
 export interface ReassignmentsAdmin {
   readonly alter: OneOrMany<Reassignment, void, AlterReassignmentsOptions, TopicPartition>;
-  /** Those under way. */
+  /** Lists the reassignments in progress (KIP-455). */
   list(
     options?: CallOptions & { readonly partitions?: readonly TopicPartition[] },
   ): Promise<readonly OngoingReassignment[]>;
+  /** Triggers a preferred or unclean leader election (KIP-460). */
   electLeaders(
     type: ElectionType,
     partitions: 'all' | readonly TopicPartition[],
@@ -95,20 +105,26 @@ export interface ReassignmentsAdmin {
 }
 
 export interface ClusterAdmin {
-  /** Its brokers and controller. */
+  /** Describes the brokers and the controller. */
   describe(options?: DescribeClusterOptions): Promise<ClusterDescription>;
+  /** Lists the finalized and supported feature levels, sorted by name (KIP-584). */
   features(options?: DescribeFeaturesOptions): Promise<readonly Feature[]>;
-  /** All or none. */
+  /**
+   * Updates feature levels atomically (KIP-584).
+   *
+   * @throws KafkaError INVALID_UPDATE_VERSION, FEATURE_UPDATE_FAILED or CLUSTER_AUTHORIZATION_FAILED
+   */
   updateFeatures(
     updates: readonly FeatureUpdate[],
     options?: CallOptions & { readonly validateOnly?: boolean },
   ): Promise<void>;
-  /** Forgets a broker that will not come back. */
+  /** Removes the registration of a broker that has been shut down permanently. */
   unregisterBroker(id: number, options?: CallOptions): Promise<void>;
   /**
-   * Removes the registration of a KRaft controller that was shut down for good. Requires Kafka 4.4.
-   * @throws KafkaError CONTROLLER_ID_NOT_REGISTERED, INVALID_REQUEST (it is the active controller),
-   *   CLUSTER_AUTHORIZATION_FAILED, UNSUPPORTED_BY_BROKER
+   * Removes the registration of a KRaft controller that has been shut down permanently. Requires Kafka 4.4.
+   *
+   * @throws KafkaError CONTROLLER_ID_NOT_REGISTERED, INVALID_REQUEST (for the active controller),
+   *   CLUSTER_AUTHORIZATION_FAILED or UNSUPPORTED_BY_BROKER
    */
   unregisterController(id: number, options?: CallOptions): Promise<void>;
 }

@@ -1,11 +1,12 @@
-// All brokers that the client knows of and the ways to them: the bootstrap addresses it was given, and the brokers that the cluster named.
+// Manages the connections to the bootstrap addresses and to the brokers listed in metadata.
 //
-//   a request for broker 3 ──> its link in the request's lane ──> connection
-//   a request for any      ──> a connection that is there
-//                              else the first that comes about: known brokers are tried one after the other, then bootstrap addresses
+//   request for broker 3   ──> the link for its connection key ──> connection
+//   request for any broker ──> the least loaded open connection, or else the first to connect
+//                              (known brokers are tried in turn, then bootstrap addresses)
 //
-// Must stay true: a request is handed on, kept until a link is ready, or given back with the reason. Two requests never go over two
-// connections of one lane to one broker at once.
+// Invariants:
+// - Every request is submitted, queued until its link is ready, or returned with an error.
+// - At most one connection is in use per broker and connection key.
 
 import type { Clock, Random, Timer } from '@moldau/runtime';
 
@@ -19,7 +20,7 @@ import type { BrokerInfo, RequestOptions } from './cluster.ts';
 
 export type Lane = NonNullable<RequestOptions['lane']>;
 
-/** ms after which another broker is tried beside one that takes its time to connect. */
+/** If a connection attempt takes this long, another broker is tried in parallel. */
 const TRY_ANOTHER_AFTER = 1_000;
 
 export interface BrokersOptions {
@@ -27,23 +28,25 @@ export interface BrokersOptions {
   readonly random: Random;
   readonly bootstrap: readonly { readonly host: string; readonly port: number }[];
   readonly reconnectBackoff: { readonly initial: number; readonly max: number };
-  /** ms after which requests to an advertised address that has never worked fail for good. */
+  /** Time in ms after which requests to an advertised address that has never worked fail permanently. */
   readonly advertisedTimeout: number;
-  /** @throws KafkaError (rejects) */
+  /** Opens a connection. Rejects with a KafkaError. */
   connect(broker: number, host: string, port: number): Promise<KafkaConnection>;
-  /** A connection to a known broker could not be made; `waiting` needed it. */
+  /**
+   * Called when connecting to a known broker fails. `waiting` holds the requests queued for that connection.
+   */
   onUnreachable(broker: KnownBroker, error: KafkaError, waiting: PendingRequest[]): void;
-  /** A connection to a known broker broke. */
+  /** Called when a connection to a known broker is lost. */
   onBroken(broker: BrokerInfo): void;
   onConnected(connection: KafkaConnection): void;
 }
 
 export class KnownBroker {
-  /** Id -1: a bootstrap address of which it is not known yet whose it is. */
+  /** The id is -1 for a bootstrap address that is not yet matched to a broker. */
   info: BrokerInfo;
-  /** Whether its address has ever worked. */
+  /** Whether a connection to this address has ever succeeded. */
   reached = false;
-  /** Monotonic ms: when an address that has never worked was first tried in vain. */
+  /** Monotonic time of the first failed connection attempt, in ms. */
   failingSince = Infinity;
   readonly main: BrokerLink;
   readonly #links = new Map<Lane, BrokerLink>();
@@ -55,12 +58,12 @@ export class KnownBroker {
     this.main = this.link('main');
   }
 
-  /** The links of the lanes that were ever used. */
+  /** The links for all connection keys in use. */
   get links(): readonly BrokerLink[] {
     return [...this.#links.values()];
   }
 
-  /** A lane that is not used at the moment: there may be one for each member of a group that ever was. */
+  /** Drops an idle link. Otherwise one link would remain for every group member that ever existed. */
   forget(lane: Lane): void {
     if (lane !== 'main' && this.#links.get(lane)?.state === 'idle') this.#links.delete(lane);
   }
@@ -79,11 +82,11 @@ export class Brokers {
   readonly #options: BrokersOptions;
   readonly #known = new Map<number, KnownBroker>();
   readonly #bootstrap: KnownBroker[];
-  /** Brokers that the cluster no longer names, while their connections last. */
+  /** Brokers that are no longer in the metadata but still have open connections. */
   readonly #retired = new Set<KnownBroker>();
-  /** Links of the main lane that have a connection. */
+  /** Connected `main` links. */
   readonly #ready = new Set<BrokerLink>();
-  /** Some broker has been. */
+  /** Whether any broker has ever been reached. */
   #everReached = false;
   #waitingForAny: PendingRequest[] = [];
   #impatience: Timer | undefined;
@@ -105,7 +108,10 @@ export class Brokers {
     return this.#bootstrap;
   }
 
-  /** Why no broker can be reached; undefined while one is. A bootstrap address that works does not count when none of those that it names ever has. */
+  /**
+   * The connection error if no broker is reachable, otherwise undefined. A working bootstrap address does not
+   * count if none of the advertised addresses has ever worked.
+   */
   get unreachable(): KafkaError | undefined {
     if (this.#lastError !== undefined) return this.#lastError;
     const known = [...this.#known.values()];
@@ -113,7 +119,7 @@ export class Brokers {
     return known.flatMap(({ links }) => links).find(({ lastError }) => lastError !== undefined)?.lastError;
   }
 
-  /** Sends to the broker of this id. False: no such broker is known. */
+  /** Sends a request to broker `id`. Returns false if the broker is unknown. */
   submit(id: number, lane: Lane, request: PendingRequest): boolean {
     const broker = this.#known.get(id);
     if (broker === undefined) return false;
@@ -121,7 +127,7 @@ export class Brokers {
     return true;
   }
 
-  /** Sends over the connection to this broker, when there is one. */
+  /** Sends a request only if a connection to the broker exists. Returns false otherwise. */
   submitConnected(id: number, lane: Lane, request: PendingRequest): boolean {
     const connection = this.#known.get(id)?.link(lane).connection;
     if (connection === undefined) return false;
@@ -129,7 +135,7 @@ export class Brokers {
     return true;
   }
 
-  /** Sends to whichever broker there is a connection to, or will be first. */
+  /** Sends a request over the least loaded connection, or queues it until any broker is connected. */
   submitAny(request: PendingRequest): void {
     const connection = this.#leastLoaded();
     if (connection !== undefined) {
@@ -140,7 +146,7 @@ export class Brokers {
     this.#seek();
   }
 
-  /** What the cluster says its brokers are now. */
+  /** Applies the broker list from new metadata. */
   update(brokers: ReadonlyMap<number, BrokerInfo>): void {
     for (const [id, broker] of this.#known) {
       const info = brokers.get(id);
@@ -151,7 +157,7 @@ export class Brokers {
     }
   }
 
-  /** Forgets all brokers but the bootstrap addresses. */
+  /** Drops all known brokers and keeps only the bootstrap addresses. */
   rebootstrap(): void {
     for (const [id, broker] of this.#known) this.#retire(id, broker);
     for (const broker of this.#retired) {
@@ -175,7 +181,7 @@ export class Brokers {
     }
   }
 
-  /** A connection to a bootstrap address that turns out to be this broker's is its own from now on. */
+  /** Reuses a bootstrap connection for a broker that has the same address. */
   #adopt(info: BrokerInfo): KnownBroker | undefined {
     const index = this.#bootstrap.findIndex(
       (each) => sameEndpoint(each.info, info) && each.main.connection !== undefined,
@@ -218,20 +224,21 @@ export class Brokers {
     return broker;
   }
 
-  /** What this client knows of the address says more than the error does. */
+  /** Adjusts a connection error based on the history of the address. */
   #explained(broker: KnownBroker, error: KafkaError): KafkaError {
-    // Something else answers where a broker was: a load balancer, say, while the broker restarts. It passes, unlike a wrong port.
+    // A non-Kafka response from a former broker address is transient, unlike a wrong port. For example, a
+    // load balancer may respond while the broker restarts.
     if (error.code === 'PROTOCOL_ERROR' && this.#wasKafka(broker)) return retold(error, { retriable: true });
     const { id, host, port } = broker.info;
     if (broker.reached || id < 0 || error.code === 'CLOSED') return error;
-    // The classic first-hour problem: the bootstrap address works, and the broker then names another that does not.
+    // A common misconfiguration: the bootstrap address works, but the advertised address does not.
     return retold(error, {
       retriable: error.retriable,
       hint: `The cluster tells its clients that this broker is at ${host}:${port} (advertised.listeners), which does not work from this machine.`,
     });
   }
 
-  /** Whether there has been a broker behind this address. */
+  /** Whether a Kafka broker has responded at this address before. */
   #wasKafka({ reached, info }: KnownBroker): boolean {
     return reached || (info.id < 0 && this.#everReached);
   }
@@ -272,14 +279,14 @@ export class Brokers {
     this.#options.onConnected(connection);
   }
 
-  /** The address works (again): whoever waits out a back-off for it need not. */
+  /** Skips the reconnect backoff of all links to an address that has just worked. */
   #hurry(info: BrokerInfo): void {
     for (const broker of [...this.#known.values(), ...this.#bootstrap]) {
       if (sameEndpoint(broker.info, info)) for (const link of broker.links) link.hurry();
     }
   }
 
-  /** Once the cluster's own addresses work, connections to bootstrap addresses that are none of them have done their duty. */
+  /** Closes idle bootstrap connections, which are not needed once an advertised address works. */
   #leaveBootstrap(): void {
     for (const { main } of this.#bootstrap) {
       const { connection } = main;
@@ -296,7 +303,7 @@ export class Brokers {
     if (lane === 'main' && this.#ready.size === 0) {
       this.#lastError = error;
       for (const request of this.#waitingForAny) request.failure = error;
-      // What a person has to mend first does not get better by waiting.
+      // Fail immediately on a non-retriable error, because waiting will not fix it.
       if (!error.retriable) for (const request of this.#waitingForAny.splice(0)) request.reject(error);
       if (this.#waitingForAny.length > 0) this.#seek();
     }
@@ -323,7 +330,7 @@ export class Brokers {
     return best;
   }
 
-  /** Begins to connect to one more broker, for those who wait for any. */
+  /** Starts connecting to one more broker for the requests that can go to any broker. */
   #seek(): void {
     this.#waitingForAny = this.#waitingForAny.filter((request) => !request.settled);
     if (this.#waitingForAny.length === 0 || this.#closed) return;
@@ -334,7 +341,7 @@ export class Brokers {
     )
       return;
     const next = this.#pick(known) ?? this.#pick(this.#bootstrap);
-    // None: all of them wait out their back-off, and the first that has done so comes back here.
+    // If all brokers are backing off, the first one to finish calls this method again.
     next?.main.start();
     this.#impatience?.cancel();
     this.#impatience = this.#options.clock.setTimer(TRY_ANOTHER_AFTER, () => {

@@ -1,17 +1,18 @@
-// How long an end may take. Container platforms send SIGTERM and, ten seconds later, SIGKILL: what a program still has to say by then it must have said.
+// The time limit for shutdown. Container platforms send SIGKILL ten seconds after SIGTERM, so closing must
+// finish before then.
 //
-//   kafka.close()    consumers ──7/8 of the time──> producers ──what is left──> connections
+//   kafka.close()    consumers ──7/8 of the timeout──> producers ──the remainder──> connections
 //
-// Must stay true: whoever closes waits for `timeout` ms at most, whatever hangs.
+// Invariants: closing takes at most `timeout` ms, even if something hangs.
 
 import type { Clock } from '@moldau/runtime';
 
 export interface CloseOptions {
-  /** ms for all of it, at most. Default: the client's `closeTimeout` (8,000). */
+  /** Maximum time for the whole close, in ms. Default: the client's `closeTimeout` (8,000). */
   readonly timeout?: number | undefined;
 }
 
-/** Waits until `work` has ended, however it ends, for `ms` at most; then `late` is called. */
+/** Waits at most `ms` for `work` to resolve or reject. Calls `onTimeout` if it does not. Never rejects. */
 export function waitAtMost(
   clock: Clock,
   ms: number,

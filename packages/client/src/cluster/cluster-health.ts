@@ -1,4 +1,4 @@
-// Whether the cluster answers at this moment: one small request to any broker, for health checks of an application.
+// Health check: sends one small Metadata request to any broker.
 
 import {
   metadataRequest,
@@ -10,21 +10,25 @@ import { KafkaError } from '../errors/kafka-error.ts';
 import type { Cluster } from './cluster.ts';
 
 const API = { request: metadataRequest, response: metadataResponse };
-/** The first version that asks for no topics with an empty list, and makes none. */
+/** The first Metadata version that can request no topics and disable auto-creation. */
 const MIN_VERSION = 4;
 
 export interface ClusterHealth {
-  /** A broker answered in time. */
+  /** Whether a broker responded in time. */
   readonly healthy: boolean;
-  /** ms until the answer; undefined: there was none. */
+  /** Round-trip time in ms, or undefined if there was no response. */
   readonly latency: number | undefined;
-  /** Brokers that the cluster says are there. */
+  /** Number of brokers in the cluster's metadata. */
   readonly brokers: number;
-  /** Why it is not healthy, with what to do. */
+  /** The reason for a failed check. Its `hint` suggests a fix. */
   readonly error: KafkaError | undefined;
 }
 
-/** Asks now. Rejects only when the caller's signal is aborted. @throws KafkaError ABORTED */
+/**
+ * Runs a health check. A failure is returned in the result.
+ *
+ * @throws KafkaError ABORTED if the signal is aborted
+ */
 export async function askHealth(
   cluster: Pick<Cluster, 'request' | 'clock'>,
   options: { readonly signal?: AbortSignal | undefined; readonly timeout?: number },

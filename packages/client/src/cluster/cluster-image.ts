@@ -1,8 +1,10 @@
-// What the client knows about the cluster, and how an answer to Metadata changes it. Pure: an image and an answer give the next image.
+// Pure functions that merge a Metadata response into the client's metadata image.
 //
-// Must stay true: a partition's leader epoch never goes back while the topic is the same (a broker that lags behind may still tell of an
-// older leader, KIP-320); a topic of the same name with another id is another topic and begins anew (KIP-516); no memory is taken for
-// partitions that an answer only claims to have.
+// Invariants:
+// - A partition's leader epoch never decreases for the same topic id. A lagging broker may report an old
+//   leader (KIP-320).
+// - A topic with the same name but a new id is a new topic, and its epochs start over (KIP-516).
+// - A bogus partition index in a response cannot cause a large allocation.
 
 import { ErrorCode, isZeroUuid, uuidEquals } from '@moldau/protocol';
 import type {
@@ -23,14 +25,21 @@ export const EMPTY_IMAGE: ClusterImage = {
 
 export interface MergedMetadata {
   readonly image: ClusterImage;
-  /** The error code of each topic in the answer that has one. */
+  /** Error codes by topic name, for the topics that have an error. */
   readonly errors: ReadonlyMap<string, number>;
 }
 
-/** An answer may leave this many partitions of a topic out (a broker that has just heard of it), which then have no leader. */
+/**
+ * Maximum number of partitions that a response may omit from a topic. A broker that has just learned of the
+ * topic can omit some. They get no leader.
+ */
 const MOST_LEFT_OUT = 10_000;
 
-/** The image after `answer`. Topics that it does not speak of are kept where `keep` says so. @throws KafkaError PROTOCOL_ERROR */
+/**
+ * Merges a response into the image. Only topics for which `keep` returns true are retained.
+ *
+ * @throws KafkaError PROTOCOL_ERROR if a partition index is out of range
+ */
 export function mergeMetadata(
   before: ClusterImage,
   answer: MetadataResponse,
@@ -42,7 +51,7 @@ export function mergeMetadata(
   for (const topic of answer.topics) {
     const { name } = topic;
     if (name === null) continue;
-    // One that is just being made: a topic has a partition at least.
+    // A topic without partitions is still being created.
     const errorCode =
       topic.errorCode === 0 && topic.partitions.length === 0
         ? ErrorCode.LEADER_NOT_AVAILABLE
@@ -66,7 +75,11 @@ export function brokersOf(answer: MetadataResponse): Map<number, BrokerInfo> {
   );
 }
 
-/** The topic as the answer has it, but where it is known newer. @throws KafkaError PROTOCOL_ERROR */
+/**
+ * Converts a topic from the response, keeping cached partitions that have a newer leader epoch.
+ *
+ * @throws KafkaError PROTOCOL_ERROR if a partition index is out of range
+ */
 export function mergeTopic(before: TopicInfo | undefined, topic: MetadataResponseTopic): TopicInfo {
   const known = before !== undefined && sameTopic(before.id, topic.topicId) ? before : undefined;
   let count = 0;
@@ -84,7 +97,7 @@ export function mergeTopic(before: TopicInfo | undefined, topic: MetadataRespons
   }
   return {
     name: topic.name ?? '',
-    // A view of the answer would keep all of it in memory; `slice` of a Buffer is one.
+    // Copy the id. A view, which `Buffer.slice()` returns, would keep the whole response in memory.
     id: new Uint8Array(topic.topicId),
     internal: topic.isInternal,
     partitions,
@@ -92,8 +105,11 @@ export function mergeTopic(before: TopicInfo | undefined, topic: MetadataRespons
 }
 
 /**
- * The image after a leader was named by another answer (KIP-951); the same image when that is no news. `fresh`: nobody has been told of `image` yet,
- * so that its topics may be changed: an answer may name thousands of leaders.
+ * Applies a leader hint from a Produce or Fetch response (KIP-951). Returns the same image if the hint is
+ * stale.
+ *
+ * Set `inPlace` if no listener has seen `image` yet. Its topic map is then mutated instead of copied, which
+ * matters because one response can name thousands of leaders.
  */
 export function moveLeader(
   image: ClusterImage,
@@ -123,7 +139,7 @@ export function sameEndpoint(one: BrokerInfo | undefined, other: BrokerInfo): bo
   return one !== undefined && one.host === other.host && one.port === other.port;
 }
 
-/** Without ids (before Kafka 2.8) the name has to do. */
+/** Topics without ids (before Kafka 2.8) are compared by name only. */
 function sameTopic(one: Uint8Array, other: Uint8Array): boolean {
   return isZeroUuid(one) || isZeroUuid(other) || uuidEquals(one, other);
 }

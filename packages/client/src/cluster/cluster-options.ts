@@ -1,4 +1,4 @@
-// The options of a cluster connection, with their defaults.
+// Connection options and their defaults.
 
 import type { Clock, Dialer, Random } from '@moldau/runtime';
 import type { NodeTlsOptions } from '@moldau/runtime/node/node-tls-network.ts';
@@ -7,35 +7,49 @@ import type { SaslOptions } from '../connection/sasl/sasl-options.ts';
 import { clientError } from '../errors/kafka-error.ts';
 
 export interface ClusterOptions {
-  /** Where to begin: `host:port` of some brokers. The others are learned from them. */
+  /**
+   * Bootstrap addresses as `host:port` (`bootstrap.servers`). The client discovers the other brokers from
+   * them.
+   */
   readonly brokers: readonly string[];
   /**
-   * Speak TLS. `true`: the broker's certificate must be signed by an authority that Node trusts, for the host name that is connected to.
-   * Else options of node:tls: `ca`, `cert` and `key` (a client certificate), `servername`, and so on.
+   * Enables TLS. With `true`, the broker's certificate must match the host name and be signed by a CA that
+   * Node.js trusts. An object is passed to `node:tls` (`ca`, `cert`, `key`, `servername` and so on). Default:
+   * plaintext.
    */
   readonly tls?: boolean | NodeTlsOptions | undefined;
-  /** Log in. */
+  /** SASL mechanism and credentials. Default: no authentication. */
   readonly sasl?: SaslOptions | undefined;
-  /** Default `moldau`. Shown in the broker's logs and metrics; quotas may go by it. */
+  /** Identifies the client in broker logs, metrics and quotas (`client.id`). Default: `moldau`. */
   readonly clientId?: string;
-  /** ms for a request with all it takes, unless it says otherwise. Default 30,000. */
+  /** Default timeout of a request in ms, including the time to connect. Default: 30,000. */
   readonly requestTimeout?: number;
-  /** ms to connect: TCP, TLS, authentication. Default 10,000. */
+  /** Timeout in ms for opening a connection, including TLS and authentication. Default: 10,000. */
   readonly connectTimeout?: number;
   /**
-   * ms after which an address that the cluster names for a broker, and that has never worked from here, makes requests to that broker fail for good. Default:
-   * never, they wait as long as their own time lasts: the name of a broker that is just being added may be late.
+   * Time in ms after which requests fail permanently if a broker's advertised address has never been
+   * reachable. Default: no limit, because the DNS name of a new broker may appear late. Each request then
+   * waits for its own timeout.
    */
   readonly advertisedTimeout?: number;
-  /** ms between two tries of what failed. Default 100 to 1,000. */
+  /** Exponential backoff between retries, in ms. Default: 100 initially, 1,000 at most. */
   readonly retryBackoff?: { readonly initial?: number; readonly max?: number };
-  /** ms between two tries to connect to a broker. Default 50 to 1,000. */
+  /**
+   * Exponential backoff between connection attempts to one broker, in ms. Default: 50 initially, 1,000 at
+   * most.
+   */
   readonly reconnectBackoff?: { readonly initial?: number; readonly max?: number };
-  /** ms after which metadata is asked for again. Default 300,000. */
+  /** Age in ms at which metadata is refreshed (`metadata.max.age.ms`). Default: 300,000. */
   readonly metadataMaxAge?: number;
-  /** ms after which a topic that nobody asks for is forgotten. Default 300,000. */
+  /**
+   * Time in ms after which an unused topic is evicted from the metadata cache (`metadata.max.idle.ms`).
+   * Default: 300,000.
+   */
   readonly metadataIdle?: number;
-  /** ms without any answer to Metadata after which only the bootstrap addresses are believed (KIP-1102). Default 300,000. */
+  /**
+   * Time in ms without a Metadata response after which the client returns to its bootstrap addresses
+   * (KIP-1102). Default: 300,000.
+   */
   readonly rebootstrapAfter?: number;
   /**
    * Whether each new connection verifies that it reached the expected broker of the expected cluster (KIP-1242,
@@ -43,23 +57,26 @@ export interface ClusterOptions {
    */
   readonly clusterCheck?: boolean;
   /**
-   * ms that `close` takes at most, with all that it waits for: handlers, last commits, records that are not acknowledged. Default 8,000: container platforms
-   * end a process ten seconds after SIGTERM.
+   * Maximum duration of `close()` in ms, including running handlers, final commits and unacknowledged
+   * records. Default: 8,000, because container platforms kill a process ten seconds after SIGTERM.
    */
   readonly closeTimeout?: number;
-  /** ms without a request after which a connection is closed. Default 540,000, less than a broker's own 600,000. */
+  /**
+   * Idle time in ms after which a connection is closed (`connections.max.idle.ms`). Default: 540,000, which
+   * is below the broker's default of 600,000.
+   */
   readonly connectionIdle?: number;
-  /** The largest answer that is taken, in bytes. Default 128 MiB. */
+  /** Maximum size of a response, in bytes. Default: 128 MiB. */
   readonly maxResponseBytes?: number;
-  /** Requests that may be unanswered on one connection; more wait. Default 100. */
+  /** Maximum number of in-flight requests per connection. Further requests are queued. Default: 100. */
   readonly maxInFlight?: number;
-  /** Closes the client when it is aborted, as `close` does: a `connect` in a program's shutdown signal ends in good order. */
+  /** Closes the client gracefully when aborted, like `close()`. Pass the application's shutdown signal. */
   readonly signal?: AbortSignal | undefined;
-  /** What stands for the outside world; for tests. */
+  /** Replaces the clock, random source or network. Intended for tests. */
   readonly runtime?: { readonly clock?: Clock; readonly random?: Random; readonly network?: Dialer };
 }
 
-/** The options with defaults for those not given. */
+/** Validated options with defaults applied. */
 export interface ClusterSettings {
   readonly bootstrap: readonly { readonly host: string; readonly port: number }[];
   readonly clientId: string;
@@ -80,7 +97,11 @@ export interface ClusterSettings {
 
 const DEFAULT_PORT = 9092;
 
-/** @throws KafkaError INVALID_ARGUMENT */
+/**
+ * Validates the options and applies defaults.
+ *
+ * @throws KafkaError INVALID_ARGUMENT if an option is invalid
+ */
 export function clusterSettings(options: ClusterOptions): ClusterSettings {
   if (!Array.isArray(options.brokers) || options.brokers.length === 0) {
     const what =
@@ -95,7 +116,7 @@ export function clusterSettings(options: ClusterOptions): ClusterSettings {
   return {
     bootstrap: options.brokers.map((address) => parseAddress(String(address))),
     clientId,
-    // Some requests carry it, as a whole number of 32 bits.
+    // Some requests carry this timeout as an int32.
     requestTimeout: Math.min(2 ** 31 - 1, Math.ceil(time('requestTimeout', options.requestTimeout, 30_000))),
     connectTimeout: time('connectTimeout', options.connectTimeout, 10_000),
     advertisedTimeout: time('advertisedTimeout', options.advertisedTimeout, Infinity),
@@ -118,7 +139,7 @@ export function clusterSettings(options: ClusterOptions): ClusterSettings {
   };
 }
 
-/** `host:port`, `host`, `[::1]:9092`, and with a listener's name in front as brokers print it: `PLAINTEXT://host:port`. */
+/** Parses `host:port`, `host`, `[::1]:9092` or `PLAINTEXT://host:port`. */
 function parseAddress(text: string): { host: string; port: number } {
   const match = /^(?:[A-Za-z_]+:\/\/)?(?:\[([^\]]+)\]|([^\s:/[\]]+))(?::(\d+))?$/.exec(text.trim());
   const host = match?.[1] ?? match?.[2];

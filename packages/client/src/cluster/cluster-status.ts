@@ -1,34 +1,37 @@
-// How a client's connections stand: for `kafka.status`, health checks and the doctor.
+// Connection status and health checks, for `kafka.status`, `kafka.health()` and `moldau doctor`.
 
 import type { KafkaError } from '../errors/kafka-error.ts';
 import type { LinkState } from '../connection/broker-link.ts';
 import type { Brokers, KnownBroker } from './brokers.ts';
 
 export interface BrokerStatus {
-  /** -1: a bootstrap address. */
+  /** The broker id, or -1 for a bootstrap address. */
   readonly id: number;
   readonly host: string;
   readonly port: number;
-  /** Of the connection for ordinary requests. */
+  /** State of the broker's main connection. */
   readonly state: LinkState;
-  /** Connections that are open: for ordinary requests, fetches, and groups. */
+  /** Number of open connections, including those for fetches and group requests. */
   readonly connections: number;
-  /** Requests that wait for their answer. */
+  /** Number of requests awaiting a response. */
   readonly inFlight: number;
-  /** Why the last try to connect failed; undefined since one succeeded. */
+  /** The error of the last connection attempt, or undefined if it succeeded. */
   readonly lastError: KafkaError | undefined;
 }
 
 export interface ClusterStatus {
-  /** `idle`: nothing has been asked yet. `unreachable`: no connection, and the last try failed. */
+  /**
+   * `idle` means that no request has been made yet. `unreachable` means that no connection is open and the
+   * last attempt failed.
+   */
   readonly state: 'idle' | 'connecting' | 'connected' | 'unreachable' | 'closed';
   readonly clusterId: string | null;
   readonly controller: number;
-  /** ms since the last answer to Metadata; undefined: there was none. */
+  /** Time since the last Metadata response in ms, or undefined before the first. */
   readonly metadataAge: number | undefined;
-  /** Requests that are not settled. */
+  /** Number of requests that have not completed. */
   readonly pending: number;
-  /** The brokers the cluster has named; before that the bootstrap addresses. */
+  /** The brokers from the metadata, or the bootstrap addresses before the first Metadata response. */
   readonly brokers: readonly BrokerStatus[];
 }
 

@@ -1,17 +1,19 @@
-// The cluster as the producer, consumers and admin see it: where a request goes is said by what it is about, not by a connection. What lies
-// below (connections, versions, authentication, back-off, metadata) is not their business.
-//
+// The interface through which producers, consumers and the admin client reach brokers. Callers name a target
+// (a broker, the controller or a coordinator). The implementation handles connections, versions,
+// authentication, backoff and metadata.
 //   producer, consumer, admin, share ──> Cluster ──> Connections ──> Network
 //
-// Must stay true: `request` never retries by itself once a request has been written (only its caller knows whether it may be sent twice);
-// it waits for a connection, with back-off, until its time is over. Every promise settles: with the answer, a KafkaError, or when the client closes.
+// Invariants:
+// - `request()` never resends a request that was written, because only the caller knows whether that is safe.
+// - Until it is written, a request waits for a connection, with backoff, up to its timeout.
+// - Every promise settles: with the response, with a KafkaError, or when the client closes.
 
 import type { Codec } from '@moldau/protocol';
 import type { Clock, Random } from '@moldau/runtime';
 
 import type { KafkaError } from '../errors/kafka-error.ts';
 
-/** Request and response of one API: `{ request: produceRequest, response: produceResponse }` of the generated file. */
+/** The generated codecs of one API, such as `{ request: produceRequest, response: produceResponse }`. */
 export interface ApiCodecs<Request, Response> {
   readonly request: Codec<Request>;
   readonly response: Codec<Response>;
@@ -19,54 +21,64 @@ export interface ApiCodecs<Request, Response> {
 
 export type CoordinatorType = 'group' | 'transaction' | 'share';
 
-/** Who is asked: a broker by id, any broker, the controller, or the coordinator of a key (found and remembered). */
+/**
+ * The destination of a request: a broker id, any broker, the controller, or the coordinator of a key (looked
+ * up and cached).
+ */
 export type Target =
   | number
   | 'any'
   | 'controller'
   | { readonly coordinator: CoordinatorType; readonly key: string };
 
-/** Whose number is whose: numbered-lanes.ts. */
+/** Key of a connection that is dedicated to one consumer or group member. See numbered-lanes.ts. */
 export type NumberedLane = `${'fetch' | 'group'} ${number}`;
 
 export interface RequestOptions {
-  /** Ends the wait with ABORTED; what was written may still be done by the broker. */
+  /** Rejects the request with ABORTED. The broker may still execute a request that was already written. */
   readonly signal?: AbortSignal | undefined;
-  /** ms for everything: finding a connection, writing, the answer. Default: the client's `requestTimeout`. */
+  /** Total timeout in ms for connecting, sending and receiving. Default: the client's `requestTimeout`. */
   readonly timeout?: number;
-  /** The versions that the caller can deal with. Default: all that the codecs know. */
+  /** The range of API versions that the caller supports. Default: all versions of the codec. */
   readonly minVersion?: number;
   readonly maxVersion?: number;
-  /** The broker sends no answer (Produce with acks=0): resolves to undefined once written. */
+  /**
+   * Set if the broker sends no response (Produce with acks=0). The request resolves to undefined once
+   * written.
+   */
   readonly noResponse?: boolean;
-  /** The broker may hold the answer back this long (Fetch, JoinGroup): added to the time-out. ms. */
+  /**
+   * Time in ms for which the broker may delay its response (Fetch, JoinGroup). It is added to the timeout.
+   */
   readonly brokerWaits?: number;
   /**
-   * A connection of its own per broker and name, so that a request that the broker holds back does not delay others behind it. Default:
-   * `main`. Group requests use `group`. Fetches, which wait for records, have a numbered one for each consumer; JoinGroup and SyncGroup, which
-   * wait for other members (perhaps of this same client), one for each member.
+   * Selects one of several connections to the broker, so that a long poll does not block other requests.
+   * Default: `main`.
+   *
+   * Group requests use `group`. Each consumer has a dedicated connection for Fetch. Each member has one for
+   * JoinGroup and SyncGroup, which wait for other members that may belong to the same client.
    */
   readonly lane?: 'main' | 'group' | NumberedLane;
   /**
-   * When this request is given up after it was handed to a connection (its time is over, its signal aborted), the connection is ended with it:
-   * answers come in order, so nothing behind it could be answered either, and perhaps the connection is silently dead. Default false.
+   * Closes the connection if the request times out or is aborted after it was submitted. Responses arrive in
+   * order, so later requests would be blocked too, and the connection may be dead. Default: false.
    */
   readonly endsConnection?: boolean;
 }
 
 export interface BrokerAnswer<Response> {
   readonly message: Response;
-  /** The version both sides spoke. */
+  /** The negotiated API version. */
   readonly version: number;
-  /** Who answered. */
+  /** Id of the broker that responded. */
   readonly broker: number;
 }
 
 export interface PartitionInfo {
   readonly partition: number;
-  /** -1: none at the moment. */
+  /** Broker id of the leader, or -1 if there is none. */
   readonly leader: number;
-  /** -1: not known. */
+  /** The leader epoch, or -1 if unknown. */
   readonly leaderEpoch: number;
   readonly replicas: readonly number[];
   readonly isr: readonly number[];
@@ -75,10 +87,10 @@ export interface PartitionInfo {
 
 export interface TopicInfo {
   readonly name: string;
-  /** All zero where the broker has no topic ids (before Kafka 2.8). */
+  /** The topic id. All zeros before Kafka 2.8. */
   readonly id: Uint8Array;
   readonly internal: boolean;
-  /** By partition number, without gaps. */
+  /** Indexed by partition number, without gaps. */
   readonly partitions: readonly PartitionInfo[];
 }
 
@@ -89,13 +101,13 @@ export interface BrokerInfo {
   readonly rack: string | null;
 }
 
-/** What the client knows about the cluster at one moment. Immutable; a new one replaces it. */
+/** An immutable snapshot of the client's cluster metadata. */
 export interface ClusterImage {
   readonly clusterId: string | null;
-  /** -1: not known. */
+  /** Broker id of the controller, or -1 if unknown. */
   readonly controller: number;
   readonly brokers: ReadonlyMap<number, BrokerInfo>;
-  /** The topics that somebody asked for, by name. */
+  /** The topics that this client has requested, by name. */
   readonly topics: ReadonlyMap<string, TopicInfo>;
 }
 
@@ -103,23 +115,30 @@ export interface Cluster {
   readonly clientId: string;
   readonly clock: Clock;
   readonly random: Random;
-  /** ms; the default of `RequestOptions.timeout`. */
+  /** The default for `RequestOptions.timeout`, in ms. */
   readonly requestTimeout: number;
   readonly retryBackoff: { readonly initial: number; readonly max: number };
-  /** ms that closing takes at most: close-options.ts. */
+  /** Maximum duration of a close, in ms. See close-options.ts. */
   readonly closeTimeout: number;
   /** Aborted when the client closes. */
   readonly closed: AbortSignal;
   readonly image: ClusterImage;
-  /** Why no broker can be reached at the moment (or none that the cluster names, ever); undefined while one can, and before the first try has failed. */
+  /**
+   * The connection error if no broker is reachable, or if no advertised address has ever worked. Otherwise
+   * undefined.
+   */
   readonly unreachable: KafkaError | undefined;
 
   /**
-   * Sends one request and waits for its answer. `message` may depend on the version that is spoken. What has not been written finds its way as
-   * long as its time lasts; but a request for a broker by id that cannot be reached is given back with CONNECTION_FAILED once a newer image is
-   * there, so that its caller can see whether it belongs elsewhere now.
-   * @throws KafkaError CONNECTION_FAILED (retriable), TIMED_OUT (retriable), ABORTED, CLOSED, UNSUPPORTED_BY_BROKER, PROTOCOL_ERROR, or what SASL says.
-   *   Error codes inside the answer are the caller's to read.
+   * Sends one request and waits for the response. `message` may be a function of the negotiated version. The
+   * caller must check the error codes in the response.
+   *
+   * An unwritten request is rerouted until it times out. The exception is a request for an unreachable broker
+   * id. It fails with CONNECTION_FAILED after the next metadata update, so that the caller can choose another
+   * broker.
+   *
+   * @throws KafkaError CONNECTION_FAILED (retriable), TIMED_OUT (retriable), ABORTED, CLOSED,
+   *   UNSUPPORTED_BY_BROKER, PROTOCOL_ERROR or a SASL error
    */
   request<Request, Response>(
     target: Target,
@@ -128,20 +147,25 @@ export interface Cluster {
     options?: RequestOptions,
   ): Promise<BrokerAnswer<Response>>;
 
-  /** The highest version that broker `target` and `api` share; undefined when none. Connects if it must. */
+  /**
+   * Returns the highest version of `api` that both sides support, or undefined if there is none. Connects if
+   * necessary.
+   */
   version(
     target: Target,
     api: ApiCodecs<never, unknown> | ApiCodecs<unknown, unknown>,
     options?: RequestOptions,
   ): Promise<number | undefined>;
 
-  /** Finalized features of the cluster by name, as the last broker told (`group.version`, `transaction.version`, `share.version`, …). */
+  /** Returns the finalized level of a feature, such as `group.version`, as last reported by a broker. */
   feature(name: string): number;
 
   /**
-   * What is known about the topics, asked for when unknown or older than `metadataMaxAge`. A topic that does not exist is left out when
-   * `allowMissing`, else UNKNOWN_TOPIC_OR_PARTITION is thrown once the time is over (a topic may be just being made).
-   * The topics are kept fresh until nobody has asked for them for `metadataIdle` ms.
+   * Returns topic metadata, fetching it if it is not cached or is older than `metadataMaxAge`. The topics are
+   * refreshed until they have been unused for `metadataIdle` ms.
+   *
+   * With `allowMissing`, unknown topics are omitted. Otherwise the call retries, because the topic may be
+   * being created, and throws UNKNOWN_TOPIC_OR_PARTITION when it times out.
    */
   topics(
     names: readonly string[],
@@ -152,13 +176,19 @@ export interface Cluster {
       autoCreate?: boolean;
     },
   ): Promise<ReadonlyMap<string, TopicInfo>>;
-  /** All topics of the cluster (for patterns), asked for now. */
+  /** Fetches the metadata of all topics, bypassing the cache. Used for pattern subscriptions. */
   allTopics(options?: { signal?: AbortSignal | undefined; timeout?: number }): Promise<readonly TopicInfo[]>;
-  /** The topic of this id in the image; undefined when not known. */
+  /** Returns the name of the cached topic with this id, or undefined if there is none. */
   topicName(id: Uint8Array): string | undefined;
-  /** What was known is wrong (NOT_LEADER_OR_FOLLOWER and such): asks again soon, once for all who say so. Resolves with the next image. */
+  /**
+   * Requests a metadata refresh, for example after NOT_LEADER_OR_FOLLOWER. Concurrent calls share one
+   * request. Resolves with the next image.
+   */
   refreshMetadata(reason: string): Promise<ClusterImage>;
-  /** A leader that a Produce or Fetch answer named (KIP-951). It is in the image at once; who listens is told at the end of the turn. */
+  /**
+   * Applies a leader hint from a Produce or Fetch response (KIP-951). The image changes immediately.
+   * Listeners are notified at the end of the tick.
+   */
   leaderMoved(
     topic: string,
     partition: number,
@@ -166,8 +196,11 @@ export interface Cluster {
     leaderEpoch: number,
     endpoint?: BrokerInfo,
   ): void;
-  /** The coordinator of this key is not where it was (NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE): looked for again by the next request. */
+  /**
+   * Invalidates a cached coordinator after NOT_COORDINATOR or COORDINATOR_NOT_AVAILABLE. The next request
+   * looks it up again.
+   */
   coordinatorMoved(type: CoordinatorType, key: string): void;
-  /** Called with every new image until the returned function is called. */
+  /** Calls `listener` with every new image. Returns a function that unsubscribes. */
   onImage(listener: (image: ClusterImage) => void): () => void;
 }

@@ -1,10 +1,10 @@
-// Which broker is the coordinator of a group, a transactional id or a share group's partition: looked up once, for all who ask, and
-// remembered until somebody finds it elsewhere.
+// Finds and caches the coordinators of groups, transactional ids and share partitions. Keys requested in the
+// same tick share one FindCoordinator request (version 4 or later).
 //
-// Keys that are asked for in one turn go into one FindCoordinator (version 4 and later take many).
-//
-// Must stay true: one lookup a key at a time; whoever waits is handed on when it is found, or rejected when it cannot be found; a lookup that
-// nobody waits for any more ends.
+// Invariants:
+// - At most one lookup per key is in flight.
+// - Waiting requests are forwarded when the lookup succeeds and rejected when it fails permanently.
+// - A lookup stops retrying once no request is waiting for it.
 
 import { isRetriable } from '@moldau/protocol';
 import {
@@ -21,9 +21,9 @@ import { brokerError, KafkaError } from '../errors/kafka-error.ts';
 import type { BrokerInfo, Cluster, CoordinatorType } from './cluster.ts';
 
 const KEY_TYPES: Readonly<Record<CoordinatorType, number>> = { group: 0, transaction: 1, share: 2 };
-/** The first version that has the type of key. */
+/** The first FindCoordinator version that supports each key type. */
 const FIRST_VERSIONS: Readonly<Record<CoordinatorType, number>> = { group: 0, transaction: 1, share: 6 };
-/** From this version on one request asks for many keys. */
+/** The first version that accepts multiple keys. */
 const BATCHED_FROM = 4;
 
 const API = { request: findCoordinatorRequest, response: findCoordinatorResponse };
@@ -39,7 +39,7 @@ export interface FoundCoordinator extends BrokerInfo {}
 
 export interface CoordinatorsOptions {
   readonly cluster: Pick<Cluster, 'request' | 'clock' | 'random' | 'retryBackoff'>;
-  /** The coordinator is known: send on what waited for it. */
+  /** Called with the requests that were waiting for the coordinator. */
   onFound(coordinator: BrokerInfo, waiting: readonly PendingRequest[]): void;
 }
 
@@ -53,7 +53,7 @@ export class Coordinators {
     this.#options = options;
   }
 
-  /** The broker's id, when it is known. */
+  /** Returns the cached coordinator id, or undefined if there is none. */
   find(type: CoordinatorType, key: string): number | undefined {
     return this.#found.get(cacheKey(type, key));
   }
@@ -62,7 +62,7 @@ export class Coordinators {
     this.#found.delete(cacheKey(type, key));
   }
 
-  /** The request goes on when the coordinator is found. */
+  /** Queues a request until the coordinator is found. */
   wait(type: CoordinatorType, key: string, request: PendingRequest): void {
     const id = cacheKey(type, key);
     const lookup = this.#lookups.get(id);
@@ -100,7 +100,7 @@ export class Coordinators {
       );
       for (const lookup of lookups) this.#answered(lookup, message, version);
     } catch (error) {
-      // An old broker: one request a key.
+      // An old broker needs one request per key.
       if (lookups.length > 1 && error instanceof KafkaError && error.code === 'UNSUPPORTED_BY_BROKER') {
         for (const lookup of lookups) void this.#ask(type, [lookup]);
       } else {

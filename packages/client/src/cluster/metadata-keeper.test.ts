@@ -1,4 +1,4 @@
-// What is known of topics does not grow old, whatever else is asked for.
+// Tests that cached metadata is refreshed and evicted on time, regardless of other requests.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -10,7 +10,7 @@ import type { ClusterImage } from './cluster.ts';
 import { inEachWorld } from '../testing/scripted-broker.ts';
 import { METADATA, ScriptedCluster } from '../testing/scripted-cluster.ts';
 
-/** How often a topic was asked for. */
+/** Counts the Metadata requests that included `topic`. */
 const askedFor = (cluster: ScriptedCluster, topic: string): number =>
   cluster
     .asked('Metadata')
@@ -130,7 +130,7 @@ void describe('topics', () => {
       const asked = client.topics(['t'], { signal: AbortSignal.abort() });
       await assert.rejects(asked, { code: 'ABORTED' });
       await client.close();
-      // The test runner fails a test with a rejection that nobody handles.
+      // The test runner fails the test on an unhandled rejection.
       await world.sleep(1);
     }));
 });

@@ -1,18 +1,20 @@
-// Keeps the image of the cluster fresh: asks for Metadata when somebody needs a topic that is not known, when somebody says that what is
-// known is wrong, and when it has become old.
+// Caches cluster metadata. It refreshes when a caller needs an unknown topic, when a caller reports stale
+// metadata, and after `metadataMaxAge`.
 //
-//   idle ──wanted──> asking ──answer──> next image ──(wanted meanwhile)──> pause ──> asking
-//                       | failed
-//                       v
-//                     pause (doubled with each failure) ──> asking
+//   idle ──refresh()──> in flight ──response──> new image ──(refresh() meanwhile)──> backoff ──> in flight
+//                           | failure
+//                           v
+//                        exponential backoff ──> in flight
 //
-// `metadataMaxAge` counts from the last time that all topics in use were asked for, or that nobody could be asked: questions about single
-// topics, however many, do not make the others fresh.
+// `metadataMaxAge` is measured from the last full refresh or permanent failure. Requests for individual
+// topics do not reset it.
 //
-// One request at a time. Who asks while one is on its way waits for the next: that one may have been answered before what he saw happened.
-//
-// Must stay true: who waits gets an image that was asked for after he called; a refresh is never given up before the client closes, unless
-// waiting cannot help (a refused login).
+// Invariants:
+// - At most one refresh is in flight.
+// - A caller gets an image that was requested after its call. The request already in flight may predate the
+//   change that the caller saw.
+// - A refresh is retried until the client closes, unless the error is permanent (such as failed
+//   authentication).
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -30,7 +32,7 @@ import { mergeMetadata, moveLeader } from './cluster-image.ts';
 import type { BrokerInfo, Cluster, ClusterImage } from './cluster.ts';
 
 const API = { request: metadataRequest, response: metadataResponse };
-/** The first version that can ask without making topics. */
+/** The first Metadata version that can disable topic auto-creation. */
 const MIN_VERSION = 4;
 
 export interface MetadataKeeperOptions {
@@ -38,26 +40,26 @@ export interface MetadataKeeperOptions {
   readonly metadataMaxAge: number;
   readonly metadataIdle: number;
   readonly rebootstrapAfter: number;
-  /** A new image. */
+  /** Called with each new image. */
   onImage(image: ClusterImage): void;
-  /** Leaders were named; `onImage` follows at the end of the turn. */
+  /** Called immediately for a leader hint. `onImage` follows at the end of the tick. */
   onLeaderMoved(image: ClusterImage): void;
-  /** The brokers that are known do not help: begin again with the bootstrap addresses. */
+  /** Called when the client should drop the known brokers and use the bootstrap addresses. */
   rebootstrap(): void;
 }
 
 interface Waiting {
-  /** For a request that may make topics. */
+  /** Whether the caller waits for a request that allows auto-creation. */
   readonly create: boolean;
   readonly resolve: (image: ClusterImage) => void;
   readonly reject: (error: unknown) => void;
 }
 
 interface Wanted {
-  /** When somebody asked last, and when an answer came last; monotonic. */
+  /** Monotonic times of the last use and the last refresh, in ms. */
   usedAt: number;
   answeredAt: number;
-  /** The code of the last answer about it. */
+  /** The topic's error code in the last response. */
   errorCode: number;
 }
 
@@ -66,22 +68,22 @@ export class MetadataKeeper {
   readonly #wanted = new Map<string, Wanted>();
   #image: ClusterImage;
   #waiting: Waiting[] = [];
-  /** What the next request asks for: all wanted topics, or only these. */
+  /** Topics for the next request. `#fullRefresh` adds all tracked topics. */
   #names = new Set<string>();
   #everything = false;
   #create = new Set<string>();
-  /** The last request was one that may make topics. */
+  /** Whether the last request allowed auto-creation. */
   #createdLast = false;
   #asking = false;
-  /** Leaders were named in this turn of which nobody has been told. */
+  /** Whether leader hints from this tick still have to be published. */
   #moving = false;
-  /** Asking, but not before the timer has run. */
+  /** Whether the next request is waiting for its backoff timer. */
   #pausing = false;
   #timer: Timer | undefined;
   #failures = 0;
   #quick = 0;
   #answeredAt = -Infinity;
-  /** When all that is wanted was asked for last. */
+  /** Monotonic time of the last full refresh. */
   #allAskedAt = -Infinity;
   #silentSince: number | undefined;
   #lastError: KafkaError | undefined;
@@ -96,17 +98,17 @@ export class MetadataKeeper {
     return this.#image;
   }
 
-  /** When the last answer came, in monotonic time; undefined: never. */
+  /** Monotonic time of the last response, or undefined before the first. */
   get answeredAt(): number | undefined {
     return this.#answeredAt === -Infinity ? undefined : this.#answeredAt;
   }
 
-  /** Why the last request failed; undefined since one was answered. */
+  /** The error of the last request, or undefined if it succeeded. */
   get lastError(): KafkaError | undefined {
     return this.#lastError;
   }
 
-  /** Marks topics as used; tells those that have to be asked for. */
+  /** Marks topics as in use. Returns those that are missing or stale. */
   use(names: readonly string[]): string[] {
     const now = this.#options.cluster.clock.monotonic();
     const stale: string[] = [];
@@ -123,12 +125,12 @@ export class MetadataKeeper {
     return stale;
   }
 
-  /** The code of the last answer about a topic. */
+  /** Returns the topic's error code from the last response. */
   errorOf(name: string): number {
     return this.#wanted.get(name)?.errorCode ?? 0;
   }
 
-  /** Asks for these topics (undefined: all that are wanted) and resolves with the image after it. */
+  /** Refreshes the given topics (default: all tracked topics) and resolves with the new image. */
   refresh(names?: readonly string[], autoCreate = false): Promise<ClusterImage> {
     if (this.#closed) return Promise.reject(clientError('CLOSED', 'the client is closed'));
     if (names === undefined) this.#everything = true;
@@ -139,7 +141,7 @@ export class MetadataKeeper {
     });
   }
 
-  /** All topics, asked for now; they do not become part of the image. */
+  /** Fetches all topics of the cluster without caching them. */
   async all(options: { signal?: AbortSignal | undefined; timeout?: number }): Promise<MetadataResponse> {
     const message = newMetadataRequest({ topics: null, allowAutoTopicCreation: false });
     const answer = await this.#options.cluster.request('any', API, message, {
@@ -165,7 +167,8 @@ export class MetadataKeeper {
     this.#options.onLeaderMoved(image);
     if (this.#moving) return;
     this.#moving = true;
-    // An answer may name thousands of leaders: whoever listens looks at all topics once, not for each of them.
+    // One response may name thousands of leaders. Notify listeners once, because each of them scans all
+    // topics.
     queueMicrotask(() => {
       if (this.#moving && !this.#closed) this.#publish(this.#image);
     });
@@ -178,18 +181,18 @@ export class MetadataKeeper {
   }
 
   #start(): void {
-    // Topics that are not known hold somebody up; the others can wait.
+    // Callers are blocked on unknown topics, so those skip the backoff.
     const urgent = this.#names.size > 0 || this.#create.size > 0;
     if (this.#closed || (this.#asking && !(this.#pausing && urgent))) return;
     this.#asking = true;
     this.#timer?.cancel();
     const { clock, random, retryBackoff } = this.#options.cluster;
-    // Refreshes in quick succession are spread out: each waits a little longer than the one before.
+    // Back off exponentially between refreshes in quick succession.
     const pause = urgent || this.#quick === 0 ? 0 : backoff(retryBackoff, this.#quick, random);
     const due = this.#answeredAt + pause - clock.monotonic();
     this.#pausing = due > 0 && !urgent;
     if (this.#pausing) this.#timer = clock.setTimer(due, () => void this.#ask());
-    // In a later turn: who asks in this turn belongs to the same request.
+    // Defer to a microtask so that calls in the same tick share one request.
     else queueMicrotask(() => void this.#ask());
   }
 
@@ -197,7 +200,8 @@ export class MetadataKeeper {
     if (this.#closed) return;
     this.#pausing = false;
     const { clock, random, retryBackoff } = this.#options.cluster;
-    // Topics that may be made are asked for apart: the others must not be made along with them. In turns, as some ask for the same topics again and again.
+    // Topics with auto-creation get a separate request, so that other topics are not created by accident. The
+    // two kinds alternate, so neither starves.
     const create =
       this.#create.size > 0 && !(this.#createdLast && (this.#names.size > 0 || this.#everything));
     this.#createdLast = create;
@@ -233,7 +237,7 @@ export class MetadataKeeper {
         this.#asking = true;
         this.#timer = clock.setTimer(backoff(retryBackoff, this.#failures, random), () => void this.#ask());
       } else if (!this.#closed) {
-        // Nobody waits, and asking at once would not help; but what is known must not grow old for ever.
+        // No caller is waiting and an immediate retry would fail too. Keep the periodic refresh going.
         this.#allAskedAt = clock.monotonic();
         this.#schedule();
       }
@@ -260,7 +264,7 @@ export class MetadataKeeper {
     }
     if (answer.errorCode !== 0) throw brokerError(answer.errorCode);
     if (answer.brokers.length === 0) {
-      // A broker that starts does not know the others yet.
+      // A broker that is starting up may return an empty broker list.
       throw clientError('CONNECTION_FAILED', 'the broker knows of no broker yet', { retriable: true });
     }
     const now = cluster.clock.monotonic();
@@ -288,14 +292,14 @@ export class MetadataKeeper {
     this.#options.onImage(image);
   }
 
-  /** The next refresh without anybody asking. */
+  /** Schedules the next periodic refresh. */
   #schedule(): void {
     const { cluster, metadataMaxAge } = this.#options;
     const due = this.#allAskedAt + metadataMaxAge - cluster.clock.monotonic();
     this.#timer?.cancel();
     this.#timer = cluster.clock.setTimer(Math.max(0, due), () => {
       this.refresh().catch(() => {
-        // Whoever needs it will be told when he asks.
+        // The next caller that needs metadata gets its own error.
       });
     });
   }

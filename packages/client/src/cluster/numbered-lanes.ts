@@ -1,7 +1,9 @@
-// Which consumers and members of one client have which numbered lane. A fetch waits for records, a JoinGroup for other members, who may be of
-// the same client: on one connection each would wait for the others' answers.
+// Allocates dedicated connection keys to the consumers and group members of one client. Fetch and JoinGroup
+// are long polls, so they would block each other on a shared connection.
 //
-// Must stay true: no two have one lane at the same time; numbers are used again, so that there are no more lanes than there are users of them.
+// Invariants:
+// - A key has at most one holder at a time.
+// - Released numbers are reused, so the number of keys never exceeds the peak number of holders.
 
 import type { Cluster, NumberedLane } from './cluster.ts';
 

@@ -1,4 +1,5 @@
-// A client's way to brokers that come, go, move and lie, over a network whose timing differs in each world.
+// Tests request routing while brokers start, stop, move or advertise wrong addresses. Network timing varies
+// with the seed.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -43,11 +44,11 @@ const HEARTBEAT = { request: heartbeatRequest, response: heartbeatResponse };
 const FIND = { request: findCoordinatorRequest, response: findCoordinatorResponse };
 const VERSIONS = { request: apiVersionsRequest, response: apiVersionsResponse };
 
-/** Brokers 1, 2 and 3 at hosts `b1`, `b2`, `b3`; a heartbeat is answered with the broker's number. */
+/** Brokers 1, 2 and 3 on hosts `b1`, `b2` and `b3`. Each returns its id as the Heartbeat error code. */
 class Story {
   readonly world: World;
   readonly brokers: ScriptedBroker[];
-  /** What Metadata says. */
+  /** The broker list in Metadata responses. */
   advertised = [1, 2, 3].map((nodeId) =>
     newMetadataResponseBroker({ nodeId, host: `b${nodeId}`, port: 9092 }),
   );
@@ -149,7 +150,7 @@ function story(
   );
 }
 
-/** Who answers a heartbeat, or the error's code. */
+/** Sends a heartbeat. Returns the id of the broker that responded, or the error code. */
 async function ask(cluster: OpenCluster, target: Target, timeout = 5_000): Promise<number | string> {
   try {
     const { message, broker } = await cluster.request(target, HEARTBEAT, newHeartbeatRequest(), { timeout });
@@ -257,7 +258,7 @@ describe('a cluster', () => {
     const took = cluster.clock.monotonic() - begun;
     assert.ok(took >= 3_000 && took < 6_000, `${took} ms`);
     assert.equal((await cluster.health()).healthy, true);
-    // It is there after all.
+    // The address becomes reachable.
     const late = new ScriptedBroker(told.world, { host: 'internal', port: 9 });
     await late.on(HEARTBEAT, () => newHeartbeatResponse({ errorCode: 2 })).listen();
     await told.world.sleep(1_500);
@@ -379,7 +380,8 @@ describe('a cluster', () => {
     const ill = await cluster.health({ timeout: 1_000 });
     assert.equal(ill.healthy, false);
     assert.match(String(ill.error), /TIMED_OUT.*nothing listens there/);
-    // The second is over before anything was tried again: why the last try failed is told all the same.
+    // The second request times out before the next connection attempt. It still reports the last connection
+    // error.
     for (const to of ['any', 2] as const) {
       await ask(cluster, to, 100);
       await assert.rejects(cluster.request(to, HEARTBEAT, newHeartbeatRequest(), { timeout: 1 }), {

@@ -1,11 +1,11 @@
-// Everything below the producer, the consumers and the admin, put together: connections to brokers, metadata, coordinators.
+// Implements `Cluster` by wiring together broker connections, the metadata cache and the coordinator cache.
 //
-//   request(target) ──> which broker? ──number──────> Brokers ──link──> KafkaConnection
-//                            |──'any'───────────────> Brokers
-//                            |──'controller'──> image
-//                            `──coordinator───> Coordinators
+//   request(target) ──> RequestRouter ──broker id─────> BrokerPool ──BrokerLink──> KafkaConnection
+//                            |──'any'─────────────────> BrokerPool
+//                            |──'controller'──────────> MetadataCache
+//                            `──coordinator───────────> CoordinatorCache
 //
-// Must stay true: a request that has been written is not written again; one that has not is sent where it belongs as long as its time lasts.
+// Invariants: a written request is never written again. An unwritten request is rerouted until it times out.
 
 import type { Clock, Dialer, Random } from '@moldau/runtime';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
@@ -42,18 +42,26 @@ import { closedError } from './patience.ts';
 import { RequestRouter } from './request-router.ts';
 import { TopicLookup, type TopicLookupOptions } from './topic-lookup.ts';
 
-/** A cluster that its owner closes. */
+/** A `Cluster` with the status and lifecycle methods that its owner needs. */
 export interface OpenCluster extends Cluster {
-  /** How the connections stand; costs nothing over the network. */
+  /** Returns the connection status. Sends no request. */
   status(): ClusterStatus;
-  /** Whether a broker answers now. @throws KafkaError ABORTED */
+  /**
+   * Checks whether a broker responds.
+   *
+   * @throws KafkaError ABORTED if the signal is aborted
+   */
   health(options?: { signal?: AbortSignal | undefined; timeout?: number }): Promise<ClusterHealth>;
-  /** Ends all connections; whoever waits gets CLOSED. */
+  /** Closes all connections. Pending requests reject with CLOSED. */
   close(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** Opens nothing yet: the first request connects. @throws KafkaError INVALID_ARGUMENT */
+/**
+ * Creates a cluster client. It connects on the first request.
+ *
+ * @throws KafkaError INVALID_ARGUMENT if an option is invalid
+ */
 export function openCluster(options: ClusterOptions): OpenCluster {
   return new ConnectedCluster(clusterSettings(options), options);
 }
@@ -307,7 +315,7 @@ class ConnectedCluster implements OpenCluster {
   }
 }
 
-/** @throws KafkaError INVALID_ARGUMENT when a certificate or key cannot be read */
+/** @throws KafkaError INVALID_ARGUMENT if a certificate or key cannot be parsed */
 function nodeDialer(options: ClusterOptions['tls']): Dialer {
   if (options === undefined || options === false) return new NodeNetwork();
   try {

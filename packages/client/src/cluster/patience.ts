@@ -1,6 +1,7 @@
-// Waiting for a promise, but not for ever: until time is over, the caller's signal is aborted, or the client closes.
+// Cancellable waits: for a promise with a deadline, or for a fixed delay. A wait ends early if the caller's
+// signal is aborted or the client closes.
 //
-// Must stay true: nothing is kept of signals or timers once it is settled.
+// Invariants: no timer or signal listener remains after a wait has settled.
 
 import type { Clock } from '@moldau/runtime';
 
@@ -8,22 +9,26 @@ import { aborted, clientError, type KafkaError } from '../errors/kafka-error.ts'
 
 export interface Patience {
   readonly clock: Clock;
-  /** In the clock's monotonic time. */
+  /** Monotonic time, in ms. */
   readonly deadline: number;
-  /** The error when it is over. */
+  /** Creates the error to throw at the deadline. */
   readonly late: () => KafkaError;
   readonly signal: AbortSignal | undefined;
   /** Aborted when the client closes. */
   readonly closed: AbortSignal;
-  /** What is waited for, for errors: `Metadata`. */
+  /** Name of the operation for error messages, such as `Metadata`. */
   readonly what: string;
 }
 
-/** @throws KafkaError TIMED_OUT and such (what `late` makes), ABORTED, CLOSED; and what the promise rejects with */
+/**
+ * Waits for `promise` until the deadline.
+ *
+ * @throws the promise's error, the error from `timeoutError`, or KafkaError ABORTED or CLOSED
+ */
 export function waitFor<T>(promise: Promise<T>, patience: Patience): Promise<T> {
   const { clock, deadline, late, signal, closed, what } = patience;
   if (signal?.aborted === true) {
-    // Nobody hears of it any more, however it ends.
+    // The result is no longer awaited, so suppress an unhandled rejection.
     promise.catch(() => {});
     return Promise.reject(aborted(signal, what));
   }
@@ -52,7 +57,7 @@ export function closedError(): KafkaError {
   return clientError('CLOSED', 'the client is closed');
 }
 
-/** `lastError`: why, where it is known. */
+/** Creates the TIMED_OUT error for an unreachable cluster, with the last connection error as its cause. */
 export function notReached(ms: number, lastError: KafkaError | undefined, topic?: string): KafkaError {
   const why = lastError === undefined ? '' : `; the last try failed with ${lastError.message}`;
   const message = `the cluster was not reached within ${ms} ms${why}`;

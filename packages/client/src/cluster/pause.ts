@@ -1,13 +1,13 @@
-// Waiting between two tries.
-//
-// Must stay true: nothing is kept of signals or the timer once it is over.
-
 import type { Clock } from '@moldau/runtime';
 
 import { aborted } from '../errors/kafka-error.ts';
 import { closedError } from './patience.ts';
 
-/** Resolves after `delay` ms. `around.closed`: aborted when the client closes. @throws KafkaError ABORTED or CLOSED as soon as that happens */
+/**
+ * Resolves after `delay` ms.
+ *
+ * @throws KafkaError ABORTED if `signal` is aborted, or CLOSED if `context.closed` is
+ */
 export function pause(
   around: { readonly clock: Clock; readonly closed?: AbortSignal },
   delay: number,

@@ -1,12 +1,13 @@
-// From what a request is about to the broker it goes to, and what happens to it when that broker cannot be reached.
+// Resolves a request's target to a broker, and reroutes the request if that broker is unreachable.
 //
-//   number        that broker. Unreachable: the metadata is asked for anew, then the request is given back with CONNECTION_FAILED, so that its
-//                 caller can look at the new image for where to go. While nobody answers it waits, as long as its time lasts
-//   any           Brokers finds one
-//   controller    as the image has it now, looked at again after each failure
-//   coordinator   as found; looked for again after a failure
+// - Broker id: if the broker is unreachable, metadata is refreshed and the request fails with
+//   CONNECTION_FAILED, so the caller can choose another broker. While no broker responds, the request waits
+//   until its timeout.
+// - `any`: BrokerPool chooses the broker.
+// - `controller`: read from the metadata image, again after each failure.
+// - Coordinator: read from the cache, and looked up again after a failure.
 //
-// Must stay true: only what has not been written goes another way.
+// Invariants: only unwritten requests are rerouted.
 
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import type { PendingRequest } from '../connection/pending-request.ts';
@@ -34,19 +35,19 @@ export class RequestRouter {
   }
 
   send(request: PendingRequest, target: Target, lane: Lane): void {
-    // The way of nearly all: to a known broker that is connected.
+    // Fast path: the broker is known and connected.
     if (typeof target === 'number' && this.#options.brokers.submitConnected(target, lane, request)) return;
     this.#routes.set(request, { target, lane });
     this.resume(request);
   }
 
-  /** Sends the request on, by what is known now. */
+  /** Routes the request using the current metadata. */
   resume(request: PendingRequest): void {
     const route = this.#routes.get(request);
     if (request.settled || route === undefined) return;
     const { target, lane } = route;
     const { brokers, coordinators, cluster } = this.#options;
-    // Its time may be over before anything is tried again.
+    // Record the cause now, because the request may time out before the next connection attempt.
     request.failure ??= brokers.unreachable;
     if (target === 'any') {
       brokers.submitAny(request);
@@ -63,13 +64,13 @@ export class RequestRouter {
     }
   }
 
-  /** A broker could not be reached; `waiting` was on its way there. */
+  /** Handles the requests that were queued for a broker that could not be reached. */
   unreachable({ info }: KnownBroker, error: KafkaError, waiting: readonly PendingRequest[]): void {
     for (const request of waiting) {
       request.failure = error;
       const target = this.#routes.get(request)?.target;
       if (typeof target === 'object') this.#options.coordinators.forget(target.coordinator, target.key);
-      // What somebody has to mend first does not get better by waiting.
+      // Fail immediately on a non-retriable error.
       if (!error.retriable) request.reject(error);
     }
     if (!error.retriable || waiting.length === 0) return;
@@ -98,7 +99,7 @@ export class RequestRouter {
     const { cluster, brokers } = this.#options;
     this.#afterRefresh([request], 'the controller is not known', () => {
       if (request.settled || brokers.submit(cluster.image.controller, lane, request)) return;
-      // None is elected at the moment.
+      // No controller is elected at the moment.
       cluster.clock.setTimer(cluster.retryBackoff.initial, () => this.resume(request));
     });
   }

@@ -1,4 +1,5 @@
-// Topics for whoever asks: from the image where it has them, else asked for, again and again while one may be about to come about.
+// Looks up topics in the metadata cache. Missing topics are fetched, with retries while they may still be
+// being created.
 
 import { ErrorCode, isRetriable } from '@moldau/protocol';
 
@@ -20,7 +21,7 @@ export interface TopicLookupOptions {
 export class TopicLookup {
   readonly #cluster: Pick<Cluster, 'clock' | 'random' | 'requestTimeout' | 'retryBackoff' | 'closed'>;
   readonly #metadata: MetadataKeeper;
-  /** Why no broker can be reached. */
+  /** Returns the connection error if no broker is reachable. */
   readonly #unreachable: () => KafkaError | undefined;
   #names: { readonly image: ClusterImage; readonly byId: ReadonlyMap<string, string> } | undefined;
 
@@ -86,7 +87,11 @@ export class TopicLookup {
     return this.#names.byId.get(keyOf(id));
   }
 
-  /** Whether it is worth asking again for a topic that the last answer did not have. @throws KafkaError when that cannot get better */
+  /**
+   * Returns whether to retry a topic that was missing from the last response.
+   *
+   * @throws KafkaError if the topic has a non-retriable error
+   */
   #mayComeAbout(name: string, allowMissing: boolean): boolean {
     const code = this.#metadata.errorOf(name);
     if (code === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION || code === 0) return !allowMissing;
@@ -109,7 +114,7 @@ export class TopicLookup {
   }
 }
 
-/** Bytes as a key of a Map. */
+/** Converts a topic id to a Map key. */
 function keyOf(id: Uint8Array): string {
   return Buffer.from(id.buffer, id.byteOffset, id.byteLength).toString('latin1');
 }

@@ -1,16 +1,16 @@
-// How long to wait before the next try: doubled with each failure in a row up to a limit, and spread by a fifth to both sides so that many
-// clients do not come back at the same moment (KIP-144, KIP-580).
+// Exponential backoff with ±20% jitter, so that clients do not all retry at the same moment (KIP-144,
+// KIP-580).
 
 import type { Random } from '@moldau/runtime';
 
 export interface BackoffLimits {
-  /** ms after the first failure. */
+  /** Delay after the first failure, in ms. */
   readonly initial: number;
-  /** ms, the most. */
+  /** Maximum delay before jitter, in ms. */
   readonly max: number;
 }
 
-/** ms to wait after `failures` failures in a row (1 or more). */
+/** Returns the delay in ms after `failures` consecutive failures (at least 1). */
 export function backoff(limits: BackoffLimits, failures: number, random: Random): number {
   const doubled = limits.initial * 2 ** Math.min(Math.max(failures - 1, 0), 30);
   return Math.min(limits.max, doubled) * (0.8 + random.integer(401) / 1000);

@@ -1,11 +1,14 @@
-// The way to one broker in one lane: a connection that is made when somebody needs it, and made again after it broke.
+// Manages the connection for one broker and connection key. It connects on demand and reconnects with
+// backoff.
 //
-//   idle ──needed──> connecting ──> ready ──broke──> idle
-//                        | failed
-//                        v
-//                    backing off (doubled with each failure in a row, spread) ──time over, or another lane is ready──> connecting if needed, else idle
+//   idle ──request──> connecting ──> connected ──disconnect──> idle
+//                         | failure
+//                         v
+//                     backing off ──> connecting if requests are queued, else idle
 //
-// Must stay true: whoever waits is handed to a connection, or to `onFailed` with the reason: never forgotten.
+// The backoff ends early when another connection to the same address succeeds.
+//
+// Invariants: every queued request is passed either to a connection or to `onFailed`.
 
 import type { Clock, Random, Timer } from '@moldau/runtime';
 
@@ -20,15 +23,15 @@ export interface LinkOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly reconnectBackoff: BackoffLimits;
-  /** Makes a connection and has the handshake done. @throws KafkaError (rejects) */
+  /** Opens a connection and completes the handshake. Rejects with a KafkaError. */
   connect(): Promise<KafkaConnection>;
-  /** A connection is there. */
+  /** Called when the connection is ready. */
   onReady(link: BrokerLink): void;
-  /** No connection could be made; `waiting` are those who need one, now the callee's. */
+  /** Called when connecting fails. The callee takes over the queued requests in `waiting`. */
   onFailed(link: BrokerLink, error: KafkaError, waiting: PendingRequest[]): void;
-  /** The connection is over. */
+  /** Called when the connection closes. */
   onBroken(link: BrokerLink, connection: KafkaConnection): void;
-  /** The back-off is over. */
+  /** Called when the backoff ends and no request is queued. */
   onIdle(link: BrokerLink): void;
 }
 
@@ -50,17 +53,16 @@ export class BrokerLink {
     return this.#state;
   }
 
-  /** The connection, when there is one. */
   get connection(): KafkaConnection | undefined {
     return this.#connection;
   }
 
-  /** Why the last try failed; undefined since one succeeded. */
+  /** The error of the last connection attempt, or undefined if it succeeded. */
   get lastError(): KafkaError | undefined {
     return this.#lastError;
   }
 
-  /** Sends the request, at once or when there is a connection. */
+  /** Sends the request, or queues it until the connection is ready. */
   submit(request: PendingRequest): void {
     if (this.#connection !== undefined) {
       this.#connection.submit(request);
@@ -71,7 +73,7 @@ export class BrokerLink {
     this.start();
   }
 
-  /** Connects, unless it is connected, connecting or has to wait. */
+  /** Starts connecting if the link is idle. */
   start(): void {
     if (this.#state !== 'idle' || this.#closed) return;
     this.#state = 'connecting';
@@ -81,7 +83,7 @@ export class BrokerLink {
     );
   }
 
-  /** The broker can be reached, as another connection to it has shown: ends the back-off. */
+  /** Ends the backoff early, because another connection has reached the broker. */
   hurry(): void {
     if (this.#state !== 'backing off') return;
     this.#timer?.cancel();
@@ -89,7 +91,7 @@ export class BrokerLink {
     this.#backedOff();
   }
 
-  /** Ends it for good. Those who wait are settled by whoever closes. */
+  /** Closes the link permanently. Returns the queued requests, which the caller must complete. */
   close(error: KafkaError): PendingRequest[] {
     this.#closed = true;
     this.#timer?.cancel();

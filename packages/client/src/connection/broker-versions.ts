@@ -1,5 +1,4 @@
-// What one broker speaks: the versions of each API and the features of the cluster, from its ApiVersions answer; and which version of an
-// API to use with it.
+// API version negotiation, based on one broker's ApiVersions response.
 
 import { APIS } from '@moldau/protocol';
 import type { ApiVersionsResponse } from '@moldau/protocol/generated/api-versions.ts';
@@ -12,7 +11,7 @@ interface VersionRange {
   readonly max: number;
 }
 
-/** What a caller can deal with. */
+/** The version range that the caller supports. */
 export interface WantedVersions {
   readonly apiKey: number;
   readonly min: number;
@@ -21,9 +20,9 @@ export interface WantedVersions {
 
 export class BrokerVersions {
   readonly #ranges: (VersionRange | undefined)[] = [];
-  /** Finalized features by name: the level all brokers of the cluster are at. */
+  /** Finalized feature levels of the cluster, by name. */
   readonly features: ReadonlyMap<string, number>;
-  /** Which of two answers about features is newer; -1: the broker does not tell (before KIP-584). */
+  /** A higher epoch means newer feature levels. -1 if the broker predates KIP-584. */
   readonly featuresEpoch: number;
 
   constructor(answer: ApiVersionsResponse) {
@@ -36,7 +35,7 @@ export class BrokerVersions {
     this.featuresEpoch = answer.finalizedFeaturesEpoch;
   }
 
-  /** The highest version that both sides can deal with; undefined when there is none. */
+  /** Returns the highest version that both sides support, or undefined if there is none. */
   highest(apiKey: number, min: number, max: number): number | undefined {
     const range = this.#ranges[apiKey];
     if (range === undefined) return undefined;
@@ -44,7 +43,7 @@ export class BrokerVersions {
     return version >= min && version >= range.min ? version : undefined;
   }
 
-  /** Why `highest` found none. */
+  /** Creates the error for a `highest()` call that returned undefined. */
   unsupported({ apiKey, min, max }: WantedVersions, broker: string): KafkaError {
     const api = APIS[apiKey]?.name ?? `API ${apiKey}`;
     const range = this.#ranges[apiKey];

@@ -1,5 +1,5 @@
-// How the client introduces itself to a broker (KIP-511): shown in the broker's metrics and logs.
+// The software name and version that the client reports in ApiVersions (KIP-511).
 
 export const CLIENT_SOFTWARE_NAME = 'moldau';
-/** As in this package's package.json, which a test compares. */
+/** Must match package.json. A test checks this. */
 export const CLIENT_SOFTWARE_VERSION = '0.1.0';

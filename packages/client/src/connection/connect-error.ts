@@ -1,4 +1,5 @@
-// Why a connection could not be made, or broke, in words that say what to do: the codes of systems and of OpenSSL are known to few.
+// Translates socket errors, OpenSSL errors and malformed responses into messages with a hint on how to fix
+// them.
 
 import type { Address } from '@moldau/runtime';
 
@@ -7,7 +8,7 @@ import { clientError, KafkaError, type KafkaErrorDetails } from '../errors/kafka
 export interface Reason {
   readonly what: string;
   readonly hint?: string | undefined;
-  /** Whether it may be well in a moment without anybody doing anything. */
+  /** Whether the error may resolve without intervention. */
   readonly retriable: boolean;
 }
 
@@ -31,7 +32,7 @@ const REASONS: Readonly<Record<string, Omit<Reason, 'retriable'>>> = {
   ECONNRESET: { what: 'the connection was cut' },
 };
 
-/** What a person has to mend first. */
+/** Errors that need a configuration change, so a retry cannot help. */
 const LASTING: Readonly<Record<string, Omit<Reason, 'retriable'>>> = {
   ERR_SSL_WRONG_VERSION_NUMBER: {
     what: 'the broker does not speak TLS on this port',
@@ -75,7 +76,7 @@ const LASTING: Readonly<Record<string, Omit<Reason, 'retriable'>>> = {
   },
 };
 
-/** What the other side says in a TLS alert; OpenSSL's versions differ in what they put before it. */
+/** TLS alerts from the broker, keyed by suffix because the prefix depends on the OpenSSL version. */
 const ALERTS: Readonly<Record<string, Omit<Reason, 'retriable'>>> = {
   CERTIFICATE_REQUIRED: { what: 'the broker asks for a client certificate', hint: ownCertificate },
   BAD_CERTIFICATE: { what: 'the broker refuses the client certificate, or its lack', hint: ownCertificate },
@@ -88,7 +89,7 @@ const ALERTS: Readonly<Record<string, Omit<Reason, 'retriable'>>> = {
   },
 };
 
-/** A failure to connect to `address` as a KafkaError, once. */
+/** Wraps a connection failure in a KafkaError. Returns an existing KafkaError unchanged. */
 export function connectError(cause: unknown, { host, port }: Address): KafkaError {
   if (cause instanceof KafkaError) return cause;
   const { what, hint, retriable } = reasonOf(cause);
@@ -99,14 +100,14 @@ export function connectError(cause: unknown, { host, port }: Address): KafkaErro
   });
 }
 
-/** What an error says, without its code in front and its hint behind: for an error that says more. */
+/** Returns the error's message without the code prefix and the hint, for embedding in another error. */
 export function withoutHint({ code, message, hint }: KafkaError): string {
   const text = message.startsWith(`${code}: `) ? message.slice(code.length + 2) : message;
   if (hint === undefined || !text.endsWith(` ${hint}`)) return text;
   return text.slice(0, -hint.length - 1).replace(/\.$/, '');
 }
 
-/** The same error, told again by who knows more of it. */
+/** Returns a copy of the error with some details replaced. */
 export function retold(error: KafkaError, details: KafkaErrorDetails): KafkaError {
   return new KafkaError(error.code, {
     message: withoutHint(error),
@@ -116,7 +117,7 @@ export function retold(error: KafkaError, details: KafkaErrorDetails): KafkaErro
   });
 }
 
-/** Why an open connection ended. */
+/** Describes why an open connection closed. */
 export function brokenReason(cause: Error | undefined): Reason {
   return cause === undefined
     ? { what: 'the broker closed the connection', retriable: true }
@@ -126,7 +127,7 @@ export function brokenReason(cause: Error | undefined): Reason {
 function reasonOf(cause: unknown): Reason {
   const code = codeOf(cause);
   const text = String((cause as Error | undefined)?.message ?? cause);
-  // Node's words for a peer that hung up during the TLS handshake.
+  // Node's message when the peer disconnects during the TLS handshake.
   if (/before secure TLS connection was established/.test(text)) {
     return {
       what: 'the broker hung up during the TLS handshake',
@@ -141,7 +142,7 @@ function reasonOf(cause: unknown): Reason {
   return { what: `${known.what} (${code})`, hint: known.hint, retriable: lasting === undefined };
 }
 
-/** The system's code; of several addresses that were tried, the last one's. */
+/** Returns the system error code. If several addresses were tried, returns the last one's. */
 function codeOf(cause: unknown): string | undefined {
   if (cause instanceof AggregateError) return codeOf(cause.errors.at(-1));
   const code = cause instanceof Error ? (cause as NodeJS.ErrnoException).code : undefined;

@@ -1,12 +1,13 @@
-// Opens one connection to one address and makes it ready for requests, all within `connectTimeout`:
+// Opens and initializes one connection, all within `connectTimeout`.
 //
-//   TCP, TLS ──> ApiVersions ──> SASL login, where asked for ──> ready ──(before the session ends)──> login again ──> ready
+//   TCP, TLS ──> ApiVersions ──> SASL (if configured) ──> ready ──(session near expiry)──> SASL ──> ready
 //                    |
-//                    `── closed without a word: the broker does not know this version of ApiVersions: the same again with an older one
+//                    `── closed without a response: reconnect and use an older ApiVersions version
 //
-// A login anew (KIP-368) goes over the same connection: requests in flight are answered before it, the others wait for its end.
+// Reauthentication (KIP-368) uses the same connection. In-flight requests complete first, and new requests
+// wait until it ends.
 //
-// Must stay true: what fails leaves no connection behind; a connection is handed out only when it is ready.
+// Invariants: a failed attempt leaves no open connection. A connection is returned only when it is ready.
 
 import type { Address, Dialer, Random } from '@moldau/runtime';
 
@@ -17,7 +18,7 @@ import { negotiate, type ExpectedBroker } from './handshake.ts';
 import { KafkaConnection, type KafkaConnectionOptions } from './kafka-connection.ts';
 import type { Authenticator } from './sasl/authenticator.ts';
 
-/** Versions of ApiVersions to begin with, one after the other where a broker closes the connection. */
+/** ApiVersions versions to try, in order, if the broker closes the connection. */
 const API_VERSIONS: readonly number[] = [5, 3, 0];
 
 export interface ConnectOptions extends Omit<KafkaConnectionOptions, 'login'> {
@@ -26,13 +27,13 @@ export interface ConnectOptions extends Omit<KafkaConnectionOptions, 'login'> {
   readonly authenticator: Authenticator | undefined;
   /** Undefined for a bootstrap address, where any broker may respond. */
   readonly expectedBroker?: ExpectedBroker | undefined;
-  /** ms for TCP, TLS and login. */
+  /** Timeout in ms for TCP, TLS and authentication. */
   readonly connectTimeout: number;
-  /** Gives the attempt up when it is aborted. */
+  /** Cancels the attempt when aborted. */
   readonly closed: AbortSignal;
 }
 
-/** @throws KafkaError CONNECTION_FAILED, and what the handshake and the login say */
+/** @throws KafkaError CONNECTION_FAILED, or a handshake or authentication error */
 export async function openConnection(options: ConnectOptions): Promise<KafkaConnection> {
   const { clientId, host, port } = options;
   const publish = connectionChannel.hasSubscribers;
@@ -104,7 +105,7 @@ class Attempt {
       try {
         connection.versions = await negotiate(connection, version, this.#options.expectedBroker);
       } catch (error) {
-        // Closed in good order and without an answer: the version may be why.
+        // A clean close without a response may mean that the broker does not support this version.
         const closed =
           error instanceof KafkaError && error.code === 'CONNECTION_FAILED' && error.cause === undefined;
         if (closed && this.#over === undefined && index < API_VERSIONS.length - 1) continue;
@@ -141,7 +142,10 @@ class Attempt {
     if (lifetime > 0) this.#loginAgain(connection, authenticator, lifetime);
   }
 
-  /** Some time before the session ends, so that a slow login is over by then, and not all clients at once. */
+  /**
+   * Schedules reauthentication at a random 85% to 95% of the session lifetime. This leaves time for a slow
+   * exchange and spreads the load.
+   */
   #loginAgain(connection: KafkaConnection, authenticator: Authenticator, lifetime: number): void {
     const { clock, random } = this.#options;
     connection.later(

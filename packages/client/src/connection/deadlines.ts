@@ -1,7 +1,7 @@
-// All requests of a client that are not settled, and one timer for all of their deadlines. A timer per request would cost more than the
-// rest of its bookkeeping; nearly all requests are answered long before their deadline, so one timer at the earliest of them rarely runs.
+// Tracks the deadlines of all pending requests with a single timer. A timer per request would cost more than
+// the rest of the request's bookkeeping, and requests rarely time out.
 //
-// Must stay true: every request in it is settled by its deadline; `close` settles all.
+// Invariants: every tracked request completes by its deadline. `close()` rejects all of them.
 
 import type { Clock, Timer } from '@moldau/runtime';
 
@@ -29,10 +29,10 @@ export class Deadlines {
     if (request.deadline < this.#timerAt) this.#arm(request.deadline);
   }
 
-  /** Rejects all. */
+  /** Rejects all pending requests. */
   close(error: () => KafkaError): void {
     this.#timer?.cancel();
-    // Each leaves the set as it is rejected, which a Set allows while it is walked.
+    // Rejecting a request deletes it from the Set, which is safe during iteration.
     for (const request of this.#pending) request.reject(error());
   }
 

@@ -1,11 +1,13 @@
-// One request that belongs to the connection itself (versions, login), sent past all that holds other requests back.
-
 import type { Codec } from '@moldau/protocol';
 
 import type { KafkaConnection } from './kafka-connection.ts';
 import { PendingRequest } from './pending-request.ts';
 
-/** Resolves with the answer; a connection whose answers stop coming rejects it. @throws KafkaError */
+/**
+ * Sends an ApiVersions or SASL request, bypassing the connection's send queue.
+ *
+ * @throws KafkaError if the connection fails or stops responding
+ */
 export function exchange<Request, Response>(
   connection: KafkaConnection,
   request: Codec<Request>,

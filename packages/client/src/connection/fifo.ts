@@ -1,4 +1,5 @@
-// A first-in, first-out queue that costs nothing to shift: an array with a moving head, cut off when half of it is empty.
+// A FIFO queue with amortized O(1) shift. It is an array with a head index, compacted when half of it is
+// unused.
 
 export class Fifo<T> {
   #items: (T | undefined)[] = [];
@@ -30,7 +31,7 @@ export class Fifo<T> {
     return item;
   }
 
-  /** Takes all, in order. */
+  /** Removes and returns all items, in order. */
   drain(): T[] {
     const items = this.#items.slice(this.#head) as T[];
     this.#items = [];

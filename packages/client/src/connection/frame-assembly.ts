@@ -1,24 +1,24 @@
-// Cuts the bytes that a broker sends into frames: a length of four bytes, then as many bytes.
-//
+// Reads and writes Kafka frames, each prefixed with a 4-byte length.
 //   chunk:  [ ..frame n ][ length ][ frame n+1 ][ length ][ frame n+2, first part.. ]
 //
-// Memory for a frame is taken once, at its full size, and filled as chunks arrive: an answer of 50 MB costs one copy, out of the network's
-// read buffer. Records are later read as views of that memory, so a frame never shares it with another of more than a few bytes.
+// A received frame is allocated once at its full size and filled as chunks arrive, so a response is copied
+// only once. Records are later exposed as views of that buffer, so only small frames share memory with
+// others.
 //
-// Must stay true: work is linear in the bytes; a length that is no honest one is refused before memory is taken for it.
+// Invariants: reading is linear in the number of bytes. An invalid length is rejected before any allocation.
 
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 
 const LENGTH_SIZE = 4;
-/** Every answer has at least its correlation id. */
+/** Every response contains at least a correlation id. */
 const SMALLEST_FRAME = 4;
-/** Frames below this come from Node's shared pool: records in them are few, and the pool makes small frames cheap. */
+/** Smaller frames are allocated from Node's shared Buffer pool, which is cheaper. */
 const POOLED_BELOW = 2048;
 
 export class FrameAssembly {
   readonly #maxBytes: number;
   readonly #onFrame: (frame: Uint8Array) => void;
-  /** How many bytes of the length have come, and their value so far. */
+  /** Number of length-prefix bytes read so far. `#length` holds their value. */
   #lengthBytes = 0;
   #length = 0;
   /** The frame being filled. */
@@ -26,24 +26,28 @@ export class FrameAssembly {
   #filled = 0;
   #stopped = false;
 
-  /** @param maxBytes the largest frame that is taken */
+  /** @param maxBytes maximum frame size */
   constructor(maxBytes: number, onFrame: (frame: Uint8Array) => void) {
     this.#maxBytes = maxBytes;
     this.#onFrame = onFrame;
   }
 
-  /** Whether a frame has begun and is not complete. */
+  /** Whether a frame is partially received. */
   get partial(): boolean {
     return this.#frame !== undefined || this.#lengthBytes > 0;
   }
 
-  /** No frame is handed out any more, also not of the chunk that is being cut. */
+  /** Stops emitting frames, including the remaining ones of the current chunk. */
   stop(): void {
     this.#stopped = true;
     this.#frame = undefined;
   }
 
-  /** Takes the next bytes; they may be reused when this returns. @throws KafkaError PROTOCOL_ERROR when what comes is no frame */
+  /**
+   * Consumes a chunk. The caller may reuse its memory afterwards.
+   *
+   * @throws KafkaError PROTOCOL_ERROR if a length prefix is invalid
+   */
   push(chunk: Uint8Array): void {
     let at = 0;
     while (at < chunk.length && !this.#stopped) {
@@ -83,7 +87,7 @@ export class FrameAssembly {
   }
 }
 
-/** What is at the other end, told from the four bytes that should have been a length. */
+/** Creates the error for an invalid length prefix, using its bytes to detect HTTP and TLS peers. */
 function noFrame(length: number, maxBytes: number): KafkaError {
   const [first, second] = [length >>> 24, (length >>> 16) & 0xff];
   if (length === 0x48545450) {

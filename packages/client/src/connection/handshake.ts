@@ -1,10 +1,10 @@
-// The first words on a connection: which versions does the broker speak? (ApiVersions, KIP-511)
+// Negotiates API versions on a new connection (ApiVersions, KIP-511).
 //
-//   ApiVersions v5 ──answer──> done
-//       |  UNSUPPORTED_VERSION, answered with the body of v0, which names the versions of ApiVersions ──> that version
-//       |  the broker closes the connection (some do at a version they do not know) ──> a new connection, v3, then v0 (connect.ts)
+//   ApiVersions v5 ──response──> done
+//       |  UNSUPPORTED_VERSION with a v0 body ──> retry with the highest version that it lists
+//       |  the broker closes the connection ──> reconnect with v3, then v0 (connect.ts)
 //
-// Must stay true: before the answer is known nothing else is sent.
+// Invariants: no other request is sent before the response arrives.
 
 import { ApiKey, ErrorCode, type Codec, type Reader } from '@moldau/protocol';
 import {
@@ -20,7 +20,7 @@ import { CLIENT_SOFTWARE_NAME, CLIENT_SOFTWARE_VERSION } from './client-software
 import { exchange } from './exchange.ts';
 import type { KafkaConnection } from './kafka-connection.ts';
 
-/** Reads an answer in its version, or, when it says UNSUPPORTED_VERSION, as version 0: both begin with the error code. */
+/** Decodes an UNSUPPORTED_VERSION response as version 0. All versions start with the error code. */
 const apiVersionsAnswer: Codec<ApiVersionsResponse> = {
   ...apiVersionsResponse,
   decode(reader: Reader, version: number): ApiVersionsResponse {

@@ -1,4 +1,4 @@
-// One connection against a broker that answers as the story says, over a network that cuts bytes anywhere.
+// Tests one connection against a scripted broker, over a network that splits the byte stream at random.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -63,7 +63,7 @@ function story(name: string, body: (story: Story) => Promise<void>): void {
   );
 }
 
-/** Sends a heartbeat; what came of it: the broker's number, or the error's code. */
+/** Sends a heartbeat. Returns the number that the broker echoed, or the error code. */
 function beat(
   { scheduler: { clock } }: World,
   connection: KafkaConnection,
@@ -89,7 +89,7 @@ function beat(
   });
 }
 
-/** The broker keeps its answers until told. */
+/** Makes the broker withhold its responses. Returns functions that send them. */
 function holdBack(broker: ScriptedBroker): (() => void)[] {
   const kept: (() => void)[] = [];
   broker.on<HeartbeatRequest, HeartbeatResponse>(
@@ -173,7 +173,7 @@ describe('a connection', () => {
       await world.sleep(3_500);
       kept.shift()!();
       assert.equal(await held, 1);
-      // Its turn has only come now.
+      // The timeout of the second request starts only now.
       await world.sleep(900);
       kept.shift()!();
       await world.sleep(50);

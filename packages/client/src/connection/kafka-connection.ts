@@ -1,17 +1,18 @@
-// One connection to a broker: requests go out one behind the other without waiting, answers come back in the same order and are matched
-// by correlation id.
+// A pipelined connection to one broker. Responses arrive in request order and are checked by correlation id.
 //
-//   submit ──> [ queue ] ──frame──> [ outgoing ] ──one write a turn──> socket
-//                 ^                                                       |
-//                 | held back: too many in flight, throttled,             v
-//                 | re-authenticating                       [ in flight ] <── answers
+//   submit ──> [ queue ] ──encode──> [ outgoing ] ──one write per tick──> socket
+//                 ^                                                        |
+//                 | blocked by maxInFlight, throttling                     v
+//                 | or reauthentication                      [ in flight ] <── responses
 //
-// The broker answers a connection's requests in order, so what is in flight is a queue and only its head can be answered.
+// The connection closes if the oldest in-flight request gets no response within `requestTimeout`, or within
+// its own timeout if that is longer. The time counts from when the request reached the head of the queue. A
+// caller with a shorter timeout is rejected earlier, and its late response is discarded.
 //
-// When answers stop coming the connection is given up: when its oldest request has waited for `requestTimeout` (or longer, where its caller
-// or what it asks for allows it) since it was its turn. A caller with less patience is told earlier, and its answer is dropped when it comes.
-//
-// Must stay true: every request that was submitted is settled; nothing is sent twice; after `closed` nothing is called any more.
+// Invariants:
+// - Every submitted request completes.
+// - No request is sent twice.
+// - No callback runs after `closed`.
 
 import assert from 'node:assert/strict';
 
@@ -32,40 +33,40 @@ import { unreadable, unwritable } from './wire-error.ts';
 export interface KafkaConnectionOptions {
   readonly clock: Clock;
   readonly clientId: string;
-  /** Where to, as it was given or as the broker advertises it. */
+  /** The bootstrap or advertised address. */
   readonly host: string;
   readonly port: number;
-  /** The broker's id; -1: not known. */
+  /** The broker id, or -1 if unknown. */
   readonly broker: number;
-  /** ms that the oldest request may wait for its answer. */
+  /** Time in ms that the oldest request may wait for its response. */
   readonly requestTimeout: number;
-  /** The largest answer that is taken, in bytes. */
+  /** Maximum response size, in bytes. */
   readonly maxResponseBytes: number;
-  /** Requests that may be unanswered; more wait. */
+  /** Maximum number of in-flight requests. Further requests are queued. */
   readonly maxInFlight: number;
-  /** The connection is logged in (SASL) before it is used. */
+  /** Whether the connection authenticates with SASL. */
   readonly login: boolean;
-  /** ms without any request after which the connection is closed; Infinity: never. */
+  /** Idle time in ms after which the connection closes. Infinity disables it. */
   readonly idleTimeout: number;
 }
 
 export class KafkaConnection implements ConnectionHandler {
   readonly options: KafkaConnectionOptions;
   readonly openedAt: number;
-  /** What the broker speaks; undefined until the handshake is over. */
+  /** The broker's API versions. Undefined until the handshake completes. */
   versions: BrokerVersions | undefined;
-  /** The broker's id; -1 while it is not known (a bootstrap address). */
+  /** The broker id, or -1 for a bootstrap address. */
   broker: number;
-  /** Ended by the client, for want of work or because a request was given up: no failure. */
+  /** Whether the client closed the connection on purpose, because it was idle or a request was aborted. */
   onPurpose = false;
-  /** Called once, when the connection is over; the error is what its requests were told. */
+  /** Called once on close, with the error that pending requests were rejected with. */
   onClosed: ((error: KafkaError) => void) | undefined;
 
   readonly #socket: Connection;
   readonly #frames: FrameAssembly;
   readonly #queue = new Fifo<PendingRequest>();
   readonly #inFlight = new Fifo<PendingRequest>();
-  /** Once somebody has listened. */
+  /** Created lazily, once the diagnostics channel has a subscriber. */
   #trace: RequestTrace | undefined;
   #outgoing: Uint8Array[] = [];
   #flushing = false;
@@ -78,7 +79,7 @@ export class KafkaConnection implements ConnectionHandler {
   #throttleTimer: Timer | undefined;
   #sessionTimer: Timer | undefined;
   #held = false;
-  /** Answers since the handshake. */
+  /** Number of responses since the handshake. */
   #answers = 0;
   #over: KafkaError | undefined;
 
@@ -91,7 +92,7 @@ export class KafkaConnection implements ConnectionHandler {
     this.#lastUsed = this.openedAt;
   }
 
-  /** For messages: id and address. */
+  /** The broker id and address, for error messages. */
   get name(): string {
     const { broker } = this;
     const { host, port } = this.options;
@@ -102,12 +103,12 @@ export class KafkaConnection implements ConnectionHandler {
     return this.#over === undefined;
   }
 
-  /** Requests that are not answered yet. */
+  /** Number of queued and in-flight requests. */
   get load(): number {
     return this.#inFlight.length + this.#queue.length;
   }
 
-  /** Sends the request as soon as it may be sent. */
+  /** Sends the request, or queues it while sending is blocked. */
   submit(request: PendingRequest): void {
     if (request.settled) return;
     if (this.#over !== undefined) {
@@ -119,7 +120,7 @@ export class KafkaConnection implements ConnectionHandler {
     else this.#send(request);
   }
 
-  /** Sends a request of the connection itself (handshake, authentication), past everything that holds others back. */
+  /** Sends a handshake or authentication request, bypassing the queue. */
   submitUrgent(request: PendingRequest, version: number): void {
     if (request.settled) return;
     if (this.#over !== undefined) {
@@ -130,7 +131,7 @@ export class KafkaConnection implements ConnectionHandler {
     this.#sendVersion(request, version);
   }
 
-  /** Sends nothing until `release`; what is in flight goes on. */
+  /** Queues new requests until `resume()`. In-flight requests continue. */
   hold(): void {
     this.#held = true;
   }
@@ -140,13 +141,13 @@ export class KafkaConnection implements ConnectionHandler {
     this.#sendQueued();
   }
 
-  /** A timer that goes with the connection; the one before it has run. */
+  /** Stores the reauthentication timer so that closing cancels it. The previous timer must have fired. */
   later(timer: Timer): void {
     this.#sessionTimer = timer;
     if (this.#over !== undefined) timer.cancel();
   }
 
-  /** Ends the connection; its requests are rejected with `error`. */
+  /** Closes the connection and rejects its requests with `error`. */
   close(error: KafkaError): void {
     if (this.#over !== undefined) return;
     this.#finish(error);
@@ -167,7 +168,7 @@ export class KafkaConnection implements ConnectionHandler {
     if (this.#over !== undefined) return;
     const { what, hint, retriable } = brokenReason(error);
     const early = this.#inFlight.length > 0 ? ' before it answered' : '';
-    // A broker that wants a login closes the connection at the first request that comes without one.
+    // A broker that requires SASL closes the connection at the first unauthenticated request.
     const first = this.#inFlight.first();
     const noLogin =
       this.versions !== undefined && !this.options.login && this.#answers === 0 && first !== undefined;
@@ -248,14 +249,15 @@ export class KafkaConnection implements ConnectionHandler {
         queueMicrotask(this.#flush);
       }
     }
-    // The timer of an idle connection is too late for it; one for an earlier request is not, and sets the next.
+    // The idle timer may fire too late for this request. A timer for an earlier request fires in time and
+    // rearms itself.
     if (this.#inFlight.length <= 1) {
       const stalledAt = now + request.patience;
       if (stalledAt < this.#watchdogAt) this.#watch(stalledAt);
     }
   }
 
-  /** Nothing will say that it arrived: it is settled when the system has taken it. */
+  /** Writes a request that has no response. It completes when the socket write does. */
   #writeAtOnce(request: PendingRequest): void {
     this.#socket.write(this.#outgoing.splice(0), () => {
       if (this.#over !== undefined) request.reject(this.#over);
@@ -264,7 +266,7 @@ export class KafkaConnection implements ConnectionHandler {
     });
   }
 
-  /** What was submitted in one turn leaves in one write. */
+  /** Writes all requests of this tick with one socket write. */
   readonly #flush = (): void => {
     this.#flushing = false;
     if (this.#outgoing.length === 0 || this.#over !== undefined) return;
@@ -292,7 +294,7 @@ export class KafkaConnection implements ConnectionHandler {
       if (responseHeaderVersion(request.request.apiKey, version) >= 1) reader.unknownTags();
       message = request.response.decode(reader, version);
     } catch (error) {
-      // The frame's end is known, so the answers behind it can still be read.
+      // The frame boundary is known, so later responses are still readable.
       const problem = unreadable(error, this.name);
       this.#trace?.end(request, frame.length, problem);
       request.reject(problem);
@@ -307,7 +309,7 @@ export class KafkaConnection implements ConnectionHandler {
     if (this.#queue.length > 0) this.#sendQueued();
   };
 
-  /** The broker asks for a pause (KIP-219): it has muted the connection already, so that more would only lie there. */
+  /** Stops sending for the throttle time (KIP-219). The broker has already muted the connection. */
   #throttle(ms: number): void {
     const { clock } = this.options;
     const until = clock.monotonic() + ms;
@@ -320,7 +322,7 @@ export class KafkaConnection implements ConnectionHandler {
     });
   }
 
-  /** One timer at the time when the oldest request has waited too long, or the connection has been idle too long. */
+  /** Arms the single timer that detects both a stalled request and an idle connection. */
   #watch(at: number): void {
     const { clock } = this.options;
     this.#watchdog?.cancel();
@@ -336,7 +338,7 @@ export class KafkaConnection implements ConnectionHandler {
     const { idleTimeout } = this.options;
     const oldest = this.#inFlight.first();
     if (oldest !== undefined) {
-      // Its turn came when the one before it was answered.
+      // The timeout starts when the previous response arrived.
       const stalledAt = Math.max(oldest.sentAt, this.#answeredAt) + oldest.patience;
       if (stalledAt > now) {
         this.#watch(stalledAt);

@@ -1,4 +1,4 @@
-// Which Kafka was the first whose brokers have an API, so that a refusal says what is needed. APIs that Kafka 2.1 has are left out.
+// The first Kafka release that supports each API, for error hints. APIs present in Kafka 2.1 are omitted.
 
 const SINCE: Readonly<Record<string, string>> = {
   ElectLeaders: '2.2',
@@ -34,7 +34,7 @@ const SINCE: Readonly<Record<string, string>> = {
   UnregisterController: '4.4',
 };
 
-/** Versions of APIs that calls cannot do without, by the first of them. */
+/** The first Kafka release that supports each API version that some call requires. */
 const VERSION_SINCE: Readonly<Record<string, string>> = {
   'JoinGroup 5': '2.3',
   'LeaveGroup 3': '2.4',
@@ -45,12 +45,15 @@ const VERSION_SINCE: Readonly<Record<string, string>> = {
   'UpdateFeatures 1': '3.3',
 };
 
-/** `3.0`: the first Kafka with the API of this name; undefined when every broker has it, or nothing is known of it. */
+/** Returns the first Kafka release with this API, such as `3.0`. Returns undefined if it is not listed. */
 export function sinceKafka(api: string): string | undefined {
   return SINCE[api];
 }
 
-/** `2.5`: the first Kafka with this version of an API; undefined when nothing is known of it. */
+/**
+ * Returns the first Kafka release with this API version, such as `2.5`. Returns undefined if it is not
+ * listed.
+ */
 export function versionSinceKafka(api: string, version: number): string | undefined {
   return VERSION_SINCE[`${api} ${version}`];
 }

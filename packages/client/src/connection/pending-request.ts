@@ -1,10 +1,9 @@
-// One request from being asked for to being settled. The same object waits for a connection, lies in the queue of the connection, is in
-// flight, and is settled: once, by whatever comes first.
+// The state of one request, from creation to completion.
 //
-//   asked for --> waits for a connection --> queued --> in flight --answer--> resolved
-//       \________________\_____________________\__________\--deadline, abort, close, error--> rejected
+//   created --> waiting for a connection --> queued --> in flight --response--> resolved
+//       \______________\______________________\__________\--deadline, abort, close, error--> rejected
 //
-// Must stay true: settled once; nothing is kept of the caller's signal afterwards.
+// Invariants: a request settles exactly once, and its abort listener is then removed.
 
 import type { Codec } from '@moldau/protocol';
 
@@ -23,34 +22,37 @@ export interface PendingRequestOptions {
 export class PendingRequest {
   readonly request: Codec<unknown>;
   readonly response: Codec<unknown>;
-  /** The message, or how to make it for a version. Undefined: nothing is sent, the request only waits for a connection. */
+  /**
+   * The message, or a function from version to message. If undefined, nothing is sent and the request
+   * resolves with the negotiated version.
+   */
   readonly message: unknown;
-  /** In the clock's monotonic time: when the caller has waited long enough. */
+  /** Monotonic time at which the request times out, in ms. */
   readonly deadline: number;
   readonly timeout: number;
   readonly minVersion: number;
   readonly maxVersion: number;
   readonly noResponse: boolean;
   readonly brokerWaits: number;
-  /** Its connection ends with it when it is given up. */
+  /** Whether a timeout or abort also closes the connection. */
   readonly endsConnection: boolean;
   settled = false;
-  /** Why the last try to get a connection failed. */
+  /** The error of the last connection attempt. */
   failure: KafkaError | undefined;
 
-  // While in flight.
+  // Set while the request is in flight.
   connection: KafkaConnection | undefined;
   correlationId = 0;
   version = 0;
   sentAt = 0;
-  /** ms that the connection gives its broker to answer once it is this request's turn. */
+  /** Time in ms that the connection waits for the response once this is the oldest request. */
   patience = 0;
 
   readonly #resolve: (answer: never) => void;
   readonly #reject: (error: unknown) => void;
   readonly #signal: AbortSignal | undefined;
   #onAbort: (() => void) | undefined;
-  /** Told when it is settled, to be forgotten there. */
+  /** Called when the request settles. */
   onSettled: ((request: PendingRequest) => void) | undefined;
 
   constructor(
@@ -79,7 +81,7 @@ export class PendingRequest {
     if (this.#signal !== undefined) this.#watch(this.#signal);
   }
 
-  /** Kafka's name of the API: `Produce`. */
+  /** The API name, such as `Produce`. */
   get api(): string {
     return this.request.name.replace(/Request$/, '');
   }
@@ -96,7 +98,7 @@ export class PendingRequest {
     this.#reject(error);
   }
 
-  /** The caller has waited long enough. */
+  /** Rejects the request with TIMED_OUT. */
   timedOut(): void {
     const { connection, failure } = this;
     if (connection !== undefined) {
@@ -121,7 +123,7 @@ export class PendingRequest {
     }
     this.#onAbort = () => {
       this.reject(aborted(signal, this.api));
-      // On purpose, which says nothing about the broker.
+      // An abort does not indicate a broker failure.
       if (this.endsConnection && this.connection !== undefined) this.connection.onPurpose = true;
       this.#endConnection(`${this.api} was given up`);
     };

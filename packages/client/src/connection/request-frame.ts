@@ -1,16 +1,17 @@
-// A request as it goes over the wire: length, header, message. In pieces: record batches stay where they are and are written from there.
+// Encodes a request frame: length, header and body. Record batches are referenced as separate chunks, not
+// copied.
 
 import { requestHeaderVersion, Writer, type Codec } from '@moldau/protocol';
 
 const LENGTH_SIZE = 4;
 
-/** A frame to write, and its size with the length in front. */
+/** An encoded frame. `bytes` includes the length prefix. */
 export interface RequestFrame {
   readonly pieces: Uint8Array[];
   readonly bytes: number;
 }
 
-/** @throws EncodeError when `version` cannot carry the message */
+/** @throws EncodeError if the message cannot be encoded in `version` */
 export function requestFrame(
   codec: Codec<unknown>,
   message: unknown,

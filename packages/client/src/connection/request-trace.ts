@@ -1,6 +1,7 @@
-// Tells whoever listens about the requests of one connection: one context a request, from being written to its answer.
+// Publishes a connection's requests to the diagnostics channel, with one context per request.
 //
-// Must stay true: it costs nothing while nobody listens; a request that was begun is ended once, also when its connection breaks.
+// Invariants: tracing costs nothing without subscribers. Every started request is ended exactly once, even if
+// the connection is lost.
 
 import { requestChannel, type RequestContext } from '../diagnostics/channels.ts';
 import type { KafkaConnection } from './kafka-connection.ts';
@@ -14,7 +15,7 @@ export class RequestTrace {
     this.#connection = connection;
   }
 
-  /** The request is written. */
+  /** Called when the request is written. */
   start({ api, version, correlationId }: PendingRequest, requestBytes: number): void {
     const { broker, options } = this.#connection;
     const { clientId, host, port } = options;
@@ -33,7 +34,7 @@ export class RequestTrace {
     requestChannel.end.publish(context);
   }
 
-  /** It is answered, or never will be. */
+  /** Called when the response arrives or the request fails. */
   end({ correlationId }: PendingRequest, responseBytes: number, error: unknown): void {
     const context = this.#begun.get(correlationId);
     if (context === undefined) return;

@@ -1,11 +1,9 @@
-// What a request is told when its message cannot be put on the wire, or the answer cannot be taken off it.
-
 import type { EncodeError } from '@moldau/protocol';
 
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import { retold } from './connect-error.ts';
 
-/** The message of `api` cannot be written: in the version that the broker has, or at all. */
+/** Creates the error for a request that cannot be encoded, either in the broker's version or at all. */
 export function unwritable(cause: EncodeError, api: string, broker: string): KafkaError {
   const tooOld = cause.reason.includes('this version');
   return clientError(
@@ -19,7 +17,7 @@ export function unwritable(cause: EncodeError, api: string, broker: string): Kaf
   );
 }
 
-/** What came cannot be read; `cause` may know more than that. */
+/** Creates the error for a response that cannot be decoded. A KafkaError keeps its code and hint. */
 export function unreadable(cause: unknown, broker: string): KafkaError {
   if (cause instanceof KafkaError) return retold(cause, { broker });
   return clientError('PROTOCOL_ERROR', `the broker's answer cannot be read: ${(cause as Error).message}`, {

@@ -1,28 +1,31 @@
-// One partition that the consumer has: where it reads, what it has buffered, what is done and what is committed.
-//
+// The state of one assigned partition: its fetch position, buffer, processed offset and committed offset. It
+// corresponds to `TopicPartitionState` in the Java client.
 //   finding ──committed offset──> validating ──> ready ──offset out of range──> resetting
 //      └─────no committed offset──> resetting ──> ready
 //
-//   committed ≤ done ≤ position (next to be taken) ≤ fetchOffset (next to be asked of the broker)
+//   committed ≤ processed ≤ position (next to deliver) ≤ fetchOffset (next to fetch)
 //
-// Must stay true: nothing is fetched but in `ready`; an answer to a fetch that was sent before the position was moved (another `life`) is
-// dropped; records that were handed out at an earlier position (another `owned`) count no more; `done` never goes beyond what was taken; a partition that
-// was closed stays closed: one that comes back is another object.
+// Invariants:
+// - The partition is fetched only in the `ready` phase.
+// - A fetch response is discarded if `positionVersion` changed after the request was sent.
+// - Records delivered before a seek or reset belong to an earlier `owned` handle and are never committed.
+// - The processed offset never passes the delivered offset.
+// - A closed partition stays closed. A reassigned partition gets a new object.
 
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import { PartitionBuffer, type ReadRecords, type RecordSerdes } from './fetch/partition-buffer.ts';
 import type { ByteBudget } from './fetch/byte-budget.ts';
 import { OwnedPosition } from './owned-position.ts';
 
-/** Where to read where nothing else says so, or where a seek goes. */
+/** The target of an offset reset or seek. */
 export type StartPoint = 'earliest' | 'latest' | { readonly time: number };
 
 export type PositionPhase =
-  /** Its committed offset is being looked for. */
+  /** The committed offset is being fetched. */
   | { readonly phase: 'finding' }
   /**
-   * The offset of a start point is being asked for. undefined: whatever the consumer's `from` says. `lost`: the position that the log does not
-   * have any more. `end`: of the log before a time was asked for.
+   * The offset is being looked up with ListOffsets. `to` defaults to the consumer's `from` option. `lost` is
+   * the position that was out of range. `end` is the log end offset before a timestamp lookup.
    */
   | {
       readonly phase: 'resetting';
@@ -30,7 +33,7 @@ export type PositionPhase =
       readonly lost?: number;
       readonly end?: number;
     }
-  /** The leader is asked whether the log up to the position is still what it was (KIP-320). */
+  /** The leader is being checked for log truncation (KIP-320). */
   | { readonly phase: 'validating' }
   | { readonly phase: 'ready' };
 
@@ -42,7 +45,7 @@ export interface AssignedPartitionOptions {
   readonly checkCrcs: boolean;
   readonly maxDecompressedSize: number;
   readonly ready: (partition: AssignedPartition) => void;
-  /** Called before the position is moved otherwise than by reading: whoever has records that were not handed out puts them back. */
+  /** Called before a seek or reset, so that loops can return their undelivered records to the buffer. */
   readonly moving?: (partition: AssignedPartition) => void;
 }
 
@@ -52,38 +55,41 @@ export class AssignedPartition {
   readonly key: string;
   readonly buffer: PartitionBuffer;
   state: PositionPhase = { phase: 'finding' };
-  /** The application does not want its records for now. */
+  /** Whether the application paused the partition. */
   paused = false;
-  /** Whoever processes records does not want more of it for now. */
+  /** Whether the record processor paused the partition for backpressure. */
   held = false;
-  /** It is being given up: nothing more is taken. */
+  /** Whether the partition is being revoked. No more records are delivered. */
   revoking = false;
-  /** In the queue of those with something to read. */
+  /** Whether the partition is in the queue of readable partitions. */
   queued = false;
   fetchOffset = -1;
-  /** Of the last record before `fetchOffset`; -1: not known. */
+  /** Leader epoch of the last record before `fetchOffset`, or -1 if unknown. */
   offsetEpoch = -1;
-  /** Of the topic that positions belong to; undefined: not known, or the brokers have no ids. */
+  /** Id of the topic that the position refers to. Undefined if unknown or unsupported by the brokers. */
   topicId: Uint8Array | undefined;
-  /** Of the leader when the position was last validated; -1: not known. */
+  /** Leader epoch at the last position validation, or -1 if unknown. */
   leaderEpoch = -1;
   highWatermark = -1;
   lastStableOffset = -1;
   logStartOffset = -1;
-  /** Since when (monotonic ms) the same open transaction stands in front of records; undefined: none does, or they are read as well. */
+  /**
+   * Monotonic time since which the same open transaction has blocked records. Undefined if none does, or with
+   * `read_uncommitted`.
+   */
   heldBackSince: number | undefined;
-  /** Raised whenever the position moves otherwise than by reading. */
+  /** Incremented on every seek, reset or truncation. */
   life = 0;
-  /** Not before this moment (monotonic ms) is anything asked for it again. */
+  /** Monotonic time at which the retry backoff ends, in ms. */
   retryAt = 0;
   failures = 0;
-  /** What is in the way; undefined: nothing. */
+  /** The last error, or undefined after recovery. */
   trouble: KafkaError | undefined;
-  /** A batch of this many bytes did not come whole: that much is asked for. */
+  /** Size of a batch that arrived truncated. The next fetch requests at least this many bytes. */
   wholeBatch = 0;
   preferredReplica = -1;
   preferredUntil = 0;
-  /** Its buffer was not emptied while a fetch waited for that: the next ones do not wait. */
+  /** Set if the buffer did not drain while a fetch waited for it. Later fetches do not wait. */
   slow = false;
   readonly #controller = new AbortController();
   readonly #moving: (partition: AssignedPartition) => void;
@@ -91,7 +97,7 @@ export class AssignedPartition {
   #done = -1;
   #taken = -1;
   #committed = -1;
-  /** Where other leader epochs begin, for commits. */
+  /** Start offsets of the leader epochs, for commits. */
   #epochs: { readonly from: number; readonly epoch: number }[] = [];
 
   constructor(options: AssignedPartitionOptions) {
@@ -103,12 +109,12 @@ export class AssignedPartition {
     this.#owned = new OwnedPosition(this);
   }
 
-  /** The partition at its present position, as whoever processes its records knows it. */
+  /** The handle through which processors access the partition. A seek or reset replaces it. */
   get owned(): OwnedPosition {
     return this.#owned;
   }
 
-  /** Aborted when the partition is taken away. */
+  /** Aborted when the partition is revoked or lost. */
   get signal(): AbortSignal {
     return this.#controller.signal;
   }
@@ -117,41 +123,44 @@ export class AssignedPartition {
     return this.#controller.signal.aborted;
   }
 
-  /** The next offset to be taken; -1: not known yet. */
+  /** The next offset to deliver, or -1 if not yet known. */
   get position(): number {
     return this.fetchOffset < 0 ? -1 : this.buffer.position;
   }
 
-  /** The next offset that has not been processed; -1: not known. */
+  /** The first unprocessed offset, or -1 if unknown. */
   get doneOffset(): number {
     return this.#done;
   }
 
-  /** What is taken and not done. */
+  /** Whether some delivered records are not yet processed. */
   get inWork(): boolean {
     return this.#taken > this.#done;
   }
 
-  /** The offset to commit; undefined: nothing that is not committed. */
+  /** The offset to commit, or undefined if there is nothing new. */
   get toCommit(): { readonly offset: number; readonly leaderEpoch: number } | undefined {
     if (this.closed || this.#done < 0 || this.#done === this.#committed) return undefined;
     return { offset: this.#done, leaderEpoch: this.doneEpoch };
   }
 
-  /** Of the last record before `doneOffset`; -1: not known. */
+  /** Leader epoch of the last processed record, or -1 if unknown. */
   get doneEpoch(): number {
     return this.#epochs.findLast(({ from }) => from < this.#done)?.epoch ?? this.offsetEpochAtStart;
   }
 
-  /** Of the last record before the start; -1: not known. */
+  /** Leader epoch of the last record before the start position, or -1 if unknown. */
   offsetEpochAtStart = -1;
 
-  /** Whether `take` may give its records. */
+  /** Whether `poll()` may return records. */
   get takeable(): boolean {
     return !this.paused && !this.held && !this.revoking && !this.closed && this.buffer.readable;
   }
 
-  /** Reading goes on at `offset`; everything buffered and taken counts no more. `committed`: it is what the group has. */
+  /**
+   * Moves the position to `offset` and discards buffered and delivered records. `committed` says that this is
+   * the group's committed offset.
+   */
   startAt(offset: number, offsetEpoch: number, committed: boolean): void {
     this.#move();
     this.fetchOffset = offset;
@@ -168,8 +177,8 @@ export class AssignedPartition {
   }
 
   /**
-   * The log goes another way from `offset` on: what is buffered of it counts no more. What is in work and still in the log goes on being in work; with
-   * something in work that is not in the log any more, all of it is read again.
+   * Handles log truncation at `offset` by discarding the buffer. Records in progress stay valid if they are
+   * all still in the log. Otherwise consumption restarts from the first unprocessed record.
    */
   cutTo(offset: number, offsetEpoch: number): void {
     this.#moving(this);
@@ -184,26 +193,26 @@ export class AssignedPartition {
     this.#epochs = this.#epochs.filter(({ from }) => from < position);
     this.offsetEpoch = this.#epochs.at(-1)?.epoch ?? this.offsetEpochAtStart;
     this.buffer.cut();
-    // Of what was read and is done nothing will be done any more: its memory would count for ever, and nothing be fetched.
+    // Release processed batches now. No later call would, and their bytes would block fetching forever.
     this.buffer.done(this.#done);
     this.recovered();
     this.retryAt = 0;
     this.preferredReplica = -1;
   }
 
-  /** The position has to be found again. `lost`: because the log does not have this one. */
+  /** Starts an offset reset. `lost` is the position that was out of range. */
   resetTo(to: StartPoint | undefined, lost?: number): void {
     this.#move();
     this.fetchOffset = -1;
     this.buffer.reset(-1);
-    // As in Java nothing is committed until the position is known: what was done before is none of the new one's.
+    // As in the Java client, nothing is committed until the new position is known.
     this.#done = -1;
     this.#taken = -1;
     this.state = lost === undefined ? { phase: 'resetting', to } : { phase: 'resetting', to, lost };
     this.retryAt = 0;
   }
 
-  /** Its topic is another of the same name: nothing that was done counts for it. */
+  /** Discards all progress because the topic was deleted and recreated. */
   madeAnew(): void {
     this.#move();
     this.#done = -1;
@@ -213,7 +222,7 @@ export class AssignedPartition {
     this.leaderEpoch = -1;
   }
 
-  /** Something is in the way that may pass: nothing is asked before `until`. */
+  /** Records a retriable error and suspends requests until `until`. */
   backOff(until: number, trouble: KafkaError): void {
     this.failures++;
     this.retryAt = until;
@@ -225,7 +234,11 @@ export class AssignedPartition {
     this.trouble = undefined;
   }
 
-  /** Reads up to `max` records. @throws KafkaError as `PartitionBuffer.read` */
+  /**
+   * Reads up to `max` records.
+   *
+   * @throws KafkaError see `PartitionBuffer.read`
+   */
   take(max: number): ReadRecords | undefined {
     const nothingInWork = !this.inWork;
     try {
@@ -239,7 +252,7 @@ export class AssignedPartition {
           this.#owned.handedOut = true;
           return read;
         }
-        // Markers alone: there is nothing to process.
+        // The range held only transaction markers, so there is nothing to process.
         if (nothingInWork) {
           this.#taken = position;
           this.done(position);
@@ -254,13 +267,13 @@ export class AssignedPartition {
     }
   }
 
-  /** What was taken and not even begun comes back. */
+  /** Returns records to the buffer that were polled but not delivered to the application. */
   putBack(read: ReadRecords): void {
     this.buffer.putBack(read);
     this.#taken = Math.max(this.#done, this.buffer.position);
   }
 
-  /** Passes over the record of a DESERIALIZATION_FAILED. It counts as taken. */
+  /** Skips the record that caused a DESERIALIZATION_FAILED. It counts as delivered. */
   skip(error: KafkaError): number | undefined {
     const next = this.buffer.skip(error);
     if (next === undefined) return undefined;
@@ -271,7 +284,7 @@ export class AssignedPartition {
 
   done(nextOffset: number): void {
     if (this.closed || nextOffset <= this.#done) return;
-    // With all that was taken done, the markers behind it are done too.
+    // Once all delivered records are processed, the markers that follow them count as processed too.
     const offset = nextOffset >= this.#taken ? Math.max(this.#taken, this.buffer.position) : nextOffset;
     this.#taken = Math.max(this.#taken, offset);
     this.#done = offset;
@@ -283,7 +296,9 @@ export class AssignedPartition {
     this.#committed = offset;
   }
 
-  /** Everything before `nextOffset` is done, and committed by somebody else. */
+  /**
+   * Marks everything before `nextOffset` as processed and externally committed, for example by a transaction.
+   */
   committedElsewhere(nextOffset: number): void {
     this.done(nextOffset);
     if (this.#done >= nextOffset) this.#committed = nextOffset;
@@ -297,7 +312,7 @@ export class AssignedPartition {
     this.buffer.reset(this.buffer.position);
   }
 
-  /** What was handed out counts no more, and whoever has it in work hears of it. */
+  /** Invalidates the delivered records and aborts the signal of their `owned` handle. */
   #move(): void {
     const before = this.#owned;
     if (before.handedOut) this.#moving(this);

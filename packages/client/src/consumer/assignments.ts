@@ -1,11 +1,12 @@
-// The partitions that a consumer has, and what happens as they come and go: positions are found, fetches begin and end, what is done is
-// committed.
+// Tracks the consumer's assigned partitions and handles their assignment, revocation and loss.
 //
-//   assigned ──> find positions ──> fetch ──> ... ──revoke──> wait for what is in work ──> commit ──> gone
-//                                              └───lost────────────────────────────────────────────> gone
+//   assigned ──> find position ──> fetch ──revoke──> wait for processing ──> commit ──> removed
+//                                    └──────lost──────────────────────────────────────> removed
 //
-// Must stay true: a partition that is given up is not taken from any more from the first moment on; its offsets are committed after all work on it has ended
-// and before the group hears that it is free; of a lost one nothing is committed.
+// Invariants:
+// - A partition delivers no records once its revocation has started.
+// - Its offsets are committed after processing has ended and before the group learns that it is released.
+// - Nothing is committed for a lost partition.
 
 import { isZeroUuid, uuidEquals } from '@moldau/protocol';
 
@@ -24,19 +25,19 @@ export interface AssignmentHooks {
   readonly checkCrcs: boolean;
   readonly maxDecompressedSize: number;
   readonly serdesOf: (topic: string) => RecordSerdes;
-  /** There is more to read, or to take, than before. */
+  /** Called when the partition has more records to read. */
   ready(partition: AssignedPartition): void;
-  /** Partitions came or went. */
+  /** Called when partitions are added or removed. */
   changed(): void;
-  /** Its topic was deleted and made anew: positions of the old one mean nothing. */
+  /** Called when the partition's topic was deleted and recreated, which invalidates its position. */
   madeAnew(partition: AssignedPartition): void;
-  /** Not handed out any more: put back what a loop still has. */
+  /** Makes loops return their undelivered records of this partition. */
   interrupt(partition: AssignedPartition): void;
-  /** Resolves when nothing of these is in work. */
+  /** Resolves when no record of these partitions is being processed. */
   workEnded(partitions: readonly AssignedPartition[], deadline: AbortSignal): Promise<void>;
-  /** undefined: nothing is committed without being asked for. */
+  /** Commits the processed offsets if auto-commit is enabled. */
   commit(partitions: readonly AssignedPartition[], signal: AbortSignal): Promise<void>;
-  /** The application's own error. */
+  /** Reports an error from a rebalance listener or from the commit. */
   failed(error: unknown): void;
 }
 
@@ -54,7 +55,11 @@ export class Assignments {
     return this.partitions.get(partitionKey(at.topic, at.partition));
   }
 
-  /** @throws KafkaError INVALID_STATE when it is not this consumer's */
+  /**
+   * Returns the state of an assigned partition.
+   *
+   * @throws KafkaError INVALID_STATE if the partition is not assigned
+   */
   expect(at: TopicPartition): AssignedPartition {
     const partition = this.get(at);
     if (partition !== undefined) return partition;
@@ -90,14 +95,14 @@ export class Assignments {
     return partitions;
   }
 
-  /** Until `deadline` (monotonic ms) what is in work may end. */
+  /** Revokes partitions. Records in progress may finish until `deadline` (monotonic ms). */
   async revoke(revoked: readonly TopicPartition[], deadline: number): Promise<void> {
     const partitions = this.#own(revoked);
     for (const partition of partitions) partition.revoking = true;
     const { clock } = this.#hooks.cluster;
     const over = new AbortController();
     const timer = clock.setTimer(Math.max(0, deadline - clock.monotonic()), () => over.abort());
-    // The group has the last word: the partitions go, committed or not, and what is not committed is read again.
+    // After the deadline the partitions are released regardless. Uncommitted records are redelivered.
     const failed = (error: unknown): void => {
       if (!over.signal.aborted) this.#hooks.failed(error);
     };
@@ -124,7 +129,7 @@ export class Assignments {
     this.listeners.lost(lost);
   }
 
-  /** All go, without a word to the application. */
+  /** Removes all partitions without calling rebalance listeners. */
   clear(why: string): void {
     this.#drop([...this.partitions.values()], why);
   }
@@ -133,7 +138,7 @@ export class Assignments {
     this.#drop(removed, why);
   }
 
-  /** Leaders may have moved: positions behind which another leader's log may differ are checked (KIP-320). */
+  /** Starts position validation for partitions whose leader epoch has increased (KIP-320). */
   leadersChanged(image: ClusterImage): void {
     for (const partition of this.partitions.values()) {
       const topic = image.topics.get(partition.topic);
@@ -147,7 +152,9 @@ export class Assignments {
     }
   }
 
-  /** Remembers which topic the partition is one of. True: another one than before, of the same name. */
+  /**
+   * Records the partition's topic id. Returns true if it changed, which means that the topic was recreated.
+   */
   #knowTopic(partition: AssignedPartition, topic: TopicInfo | undefined): boolean {
     if (topic === undefined || isZeroUuid(topic.id)) return false;
     const before = partition.topicId;
@@ -164,7 +171,7 @@ export class Assignments {
       this.#hooks.interrupt(partition);
       const { topic, partition: number } = partition;
       partition.close(clientError('INVALID_STATE', why, { topic, partition: number }));
-      // It may have come back in the meantime, as another.
+      // The partition may have been reassigned in the meantime as a new object.
       if (this.partitions.get(partition.key) === partition) this.partitions.delete(partition.key);
     }
     if (partitions.length > 0) this.#hooks.changed();

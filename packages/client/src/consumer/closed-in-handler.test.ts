@@ -1,4 +1,4 @@
-// A consumer that is closed by one of its own handlers, which `close` would wait for.
+// Tests closing a consumer from its own handler, which must not deadlock.
 
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';

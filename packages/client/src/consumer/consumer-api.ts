@@ -1,4 +1,4 @@
-// A consumer as the application sees it.
+// The public consumer interface.
 
 import type { CloseOptions } from '../cluster/close-options.ts';
 import type { ConsumerRecord, TopicPartition } from '../record.ts';
@@ -10,40 +10,40 @@ import type { RecordSource } from './record-source.ts';
 import type { FoundOffset } from './position/list-offsets.ts';
 import type { RunOptions } from './run/run-options.ts';
 
-/** A waiting call that its caller may end. */
+/** Cancellation and timeout for a call. */
 export interface CallOptions {
   readonly signal?: AbortSignal;
-  /** ms. Default: the client's requestTimeout. */
+  /** Timeout in ms. Default: the client's `requestTimeout`. */
   readonly timeout?: number;
 }
 
-/** An offset to commit: the next record to read. */
+/** An offset to commit. `offset` is the next record to read, not the last one processed. */
 export interface CommitOffset extends TopicPartition {
   readonly offset: number;
-  /** Of the last record read; default: not known. */
+  /** Leader epoch of the last record read (KIP-320). Default: unknown. */
   readonly leaderEpoch?: number;
-  /** Kept with the offset, and given back by `committed`. */
+  /** A string that is stored with the offset and returned by `committed()`. */
   readonly metadata?: string;
 }
 
 export interface CommittedOffset extends TopicPartition {
   readonly offset: number;
-  /** -1: not known. */
+  /** The leader epoch, or -1 if unknown. */
   readonly leaderEpoch: number;
   readonly metadata: string;
 }
 
 export interface PartitionLag extends TopicPartition {
-  /** The next offset to be handed out. */
+  /** The next offset to deliver. */
   readonly position: number;
-  /** Behind the last record that may be read: the last stable offset with `read_committed`, else the high watermark. */
+  /** The last stable offset with `read_committed`, otherwise the high watermark. */
   readonly endOffset: number;
   readonly lag: number;
 }
 
 /**
- * The records of one partition, with a back-pressure of its own: while nobody asks for them, other partitions go on. Of several topics: a union that
- * `topic` tells apart, as records are.
+ * The records of one partition. Each stream has its own backpressure, so an unread stream does not block
+ * other partitions. For several topics it is a union discriminated by `topic`.
  */
 export type PartitionStream<R extends ConsumerRecord = ConsumerRecord> = R extends ConsumerRecord
   ? StreamOfTopic<R>
@@ -51,7 +51,7 @@ export type PartitionStream<R extends ConsumerRecord = ConsumerRecord> = R exten
 
 interface StreamOfTopic<R extends ConsumerRecord> extends TopicPartition, AsyncIterable<R, undefined> {
   readonly topic: R['topic'];
-  /** Aborted when the partition is taken away; the stream ends then. */
+  /** Aborted when the partition is revoked or lost. The stream then ends. */
   readonly signal: AbortSignal;
   batches(options?: {
     readonly max?: number;
@@ -60,77 +60,118 @@ interface StreamOfTopic<R extends ConsumerRecord> extends TopicPartition, AsyncI
 }
 
 /**
- * Reads records. A record counts as processed when the next one (or the next batch) is asked for, and only what was processed is committed. A loop that
- * ends (break, throw) leaves its last record unprocessed: the next loop begins with it, and so does whoever gets the partition next;
- * `processed(record)` says otherwise.
+ * A Kafka consumer with at-least-once delivery.
  *
  *     for await (const record of consumer) await handle(record);
  *
- * One loop, one `run`, or one set of partition streams at a time: streams that are still read when the next begins are over, and what they have in hand comes again.
+ * A record counts as processed when the loop requests the next record or batch. Only processed records are
+ * committed. If the loop exits with `break` or `throw`, its last record is redelivered to the next loop or
+ * the partition's next owner. Call `processed(record)` to prevent that.
+ *
+ * Only one loop, `run()` call or set of partition streams can be active at a time. Starting a new one ends
+ * leftover partition streams, and their current records are redelivered.
  */
 export interface Consumer<R extends ConsumerRecord = ConsumerRecord>
   extends AsyncIterable<R, undefined>, AsyncDisposable {
-  /** `for await` with a signal: the loop throws ABORTED when it is aborted. */
+  /**
+   * Iterates over records, like `for await` on the consumer. The loop throws ABORTED when `signal` is
+   * aborted.
+   */
   records(options?: { readonly signal?: AbortSignal }): AsyncIterableIterator<R, undefined>;
-  /** Consecutive records of one partition at a time, up to `max` (default 1000). */
+  /** Iterates over batches. Each holds up to `max` (default 1,000) consecutive records of one partition. */
   batches(options?: {
     readonly max?: number;
     readonly signal?: AbortSignal;
   }): AsyncIterableIterator<RecordBatch<R>, undefined>;
-  /** A stream for each partition that the consumer has, and gets. Read them side by side. */
+  /** Yields a stream for each current and future assigned partition. Read the streams concurrently. */
   partitionStreams(options?: {
     readonly signal?: AbortSignal;
   }): AsyncIterableIterator<PartitionStream<R>, undefined>;
-  /** Calls a handler for records, several at a time, with retries and dead letters. Resolves when it was asked to stop. */
+  /**
+   * Calls a handler for each record, with optional concurrency, retries and dead letters. Resolves after it
+   * has been stopped.
+   */
   run(options: RunOptions<R>): Promise<void>;
-  /** What lies under `run`, for loops of one's own. */
+  /** The low-level interface that `run()` uses, for custom processing loops. */
   readonly source: RecordSource<R>;
 
-  /** The record, and those of its partition before it, count as processed. */
+  /** Marks this record and all earlier records of its partition as processed. */
   processed(record: TopicPartition & { readonly offset: number }): void;
-  /** Commits what was processed; or these offsets. @throws KafkaError */
+  /**
+   * Commits the given offsets, or by default the offsets of all processed records.
+   *
+   * @throws KafkaError if the commit fails
+   */
   commit(offsets?: readonly CommitOffset[], options?: CallOptions): Promise<void>;
-  /** Committed offsets of these partitions (default: all assigned); those without one are left out. @throws KafkaError */
+  /**
+   * Fetches the committed offsets of the given partitions (default: all assigned). Partitions without one are
+   * omitted.
+   *
+   * @throws KafkaError INVALID_STATE if the consumer has no group, or the coordinator's error
+   */
   committed(
     partitions?: readonly TopicPartition[],
     options?: CallOptions,
   ): Promise<readonly CommittedOffset[]>;
-  /** The next offset to be handed out; undefined while it is not known. @throws KafkaError INVALID_STATE: not assigned */
+  /**
+   * Returns the next offset to deliver, or undefined if it is not yet known.
+   *
+   * @throws KafkaError INVALID_STATE if the partition is not assigned
+   */
   position(partition: TopicPartition): number | undefined;
-  /** Reads the partition from there on. What was buffered or handed out of it counts no more. @throws KafkaError INVALID_STATE: not assigned */
+  /**
+   * Moves the position to an offset, `earliest`, `latest` or a timestamp. Buffered records are discarded, and
+   * records already delivered are no longer committed.
+   *
+   * @throws KafkaError INVALID_STATE if the partition is not assigned
+   */
   seek(partition: TopicPartition, to: number | Exclude<From, 'error'>): void;
-  /** No records of these until `resume`. Nothing buffered is lost. */
+  /** Stops delivering records of these partitions until `resume()`. No record is lost. */
   pause(partitions: readonly TopicPartition[]): void;
   resume(partitions: readonly TopicPartition[]): void;
   readonly paused: readonly TopicPartition[];
 
   readonly assignment: readonly TopicPartition[];
-  /** Other partitions, for a consumer made with `assign`. Those that stay go on where they are. @throws KafkaError INVALID_STATE */
+  /**
+   * Replaces the partitions of a consumer created with `assign`. Retained partitions keep their positions.
+   *
+   * @throws KafkaError INVALID_STATE if the consumer was created with `topics`
+   */
   assign(partitions: readonly Assignment[]): void;
-  /** Of the assigned partitions of which a fetch has told the end. */
+  /** The lag of each assigned partition whose end offset is known from a fetch response. */
   readonly lag: readonly PartitionLag[];
   beginningOffsets(
     partitions?: readonly TopicPartition[],
     options?: CallOptions,
   ): Promise<readonly FoundOffset[]>;
   endOffsets(partitions?: readonly TopicPartition[], options?: CallOptions): Promise<readonly FoundOffset[]>;
-  /** The first record at or behind `time`; offset -1 where there is none. */
+  /** Finds the first record with a timestamp at or after `time`. The offset is -1 if there is none. */
   offsetsForTimes(
     times: readonly (TopicPartition & { readonly time: number | Date })[],
     options?: CallOptions,
   ): Promise<readonly FoundOffset[]>;
 
   readonly status: ConsumerStatus;
-  /** Called when partitions come and go. Returns how to stop it. */
+  /** Adds a rebalance listener. Returns a function that removes it. */
   onRebalance(listener: RebalanceListener): () => void;
-  /** The member, for transactions; undefined: not a member. */
+  /**
+   * The group membership, for `sendOffsets()` in a transaction. Undefined if the consumer is not a group
+   * member.
+   */
   readonly groupMetadata: GroupMetadata | undefined;
-  /** Joins the group and begins to fetch. Loops do it by themselves. */
+  /** Joins the group and starts fetching. Loops and `run()` call this automatically. */
   start(): void;
   /**
-   * Ends loops, commits what was processed (with `autoCommit`) and leaves the group. `leave: false`: does not tell the group, so that a member that is back before its session ends
-   * finds its partitions. Takes `timeout` ms at most: two thirds of it for handlers in work, the rest for the last commit and for leaving. What did not get that far is read again by
-   * whoever has its partitions next. Harmless when called again. @throws KafkaError TIMED_OUT when the last commit was not answered; the first who calls is told
+   * Ends all loops, commits processed offsets (with `autoCommit`) and leaves the group. Safe to call more
+   * than once.
+   *
+   * It takes at most `timeout` ms. Running handlers get two thirds of that, and the rest is for the final
+   * commit and for leaving. Uncommitted records are redelivered to the partition's next owner.
+   *
+   * With `leave: false` the coordinator is not notified. It keeps the member's partitions until the session
+   * times out.
+   *
+   * @throws KafkaError TIMED_OUT if the final commit did not complete. Only the first caller gets the error.
    */
   close(options?: CloseOptions & { readonly leave?: boolean }): Promise<void>;
 }

@@ -1,4 +1,4 @@
-// What a consumer is told that makes no sense is refused where it is said.
+// Tests that invalid consumer arguments are rejected by the call that receives them.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';

@@ -1,8 +1,8 @@
-// The parts of a consumer, put together: group, positions, fetcher, buffers, commits.
+// Wires together the components of a consumer and manages their lifecycle.
 //
-//   group ──partitions──> Assignments ──> PositionFinder ──> Fetcher ──> buffers ──> BufferedSource ──> loops, run
-//     ^                                                                                   │
-//     └──────────────────────── Committer <──────────── what is done ────────────────────┘
+//   Membership ──> SubscriptionState ──> OffsetFetcher ──> Fetcher ──> BufferedSource ──> loops, run()
+//       ^                                                                    │
+//       └──────────────────── Committer <──────── processed offsets ─────────┘
 
 import { waitAtMost, type CloseOptions } from '../cluster/close-options.ts';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -29,14 +29,20 @@ export interface ConsumerParts {
   readonly settings: ConsumerSettings;
   readonly options: CommonConsumerOptions;
   readonly subscription: Subscription;
-  /** Partitions are named by the application. */
+  /** Whether the application assigns partitions manually. */
   readonly manual: boolean;
   readonly createMembership: MembershipFactory;
-  /** The client was closed, and the consumer was not. The client holds it from `start` to `close`, and with it the consumer, which perhaps nobody else does. */
+  /**
+   * Called if the client closes before the consumer. As a listener on the client, it also keeps a started
+   * consumer from being garbage collected.
+   */
   readonly clientClosed: () => void;
 }
 
-/** What handlers in work may take of the time to close, and up to when the last commit may be under way: what is left is for leaving the group. */
+/**
+ * Fractions of the close timeout by which handlers and the final commit must finish. The rest is for leaving
+ * the group.
+ */
 const OF_HANDLERS = 2 / 3;
 const OF_COMMIT = 5 / 6;
 
@@ -48,9 +54,9 @@ export class ConsumerCore {
   readonly committer: Committer;
   readonly membership: Membership | undefined;
   readonly offsets: OffsetStore | undefined;
-  /** Loops that are going on. */
+  /** The active loops. */
   readonly deliveries = new Set<Delivery>();
-  /** What is told when partitions come and go, apart from the application. */
+  /** Internal listeners for assignment changes, failure and close. */
   readonly watchers = new Set<() => void>();
   membershipState: MembershipState | undefined;
   started = false;
@@ -97,7 +103,8 @@ export class ConsumerCore {
     this.#finder = new PositionFinder(
       cluster,
       {
-        // With `latest` all would be passed over that was sent before the new topic was noticed.
+        // Read a recreated topic from the start. `latest` would skip the records produced before it was
+        // detected.
         from: (topic) =>
           settings.from !== 'error' && this.topicWatch.madeAnew(topic) ? 'earliest' : settings.from,
         isolation: settings.isolation,
@@ -121,7 +128,7 @@ export class ConsumerCore {
     });
   }
 
-  /** Joins the group, begins to find positions and to fetch. */
+  /** Joins the group and starts finding positions and fetching. */
   start(): void {
     if (this.started || this.closed) return;
     this.started = true;
@@ -150,25 +157,32 @@ export class ConsumerCore {
     this.#moved();
   }
 
-  /** A loop over all partitions, or over one. @throws KafkaError INVALID_STATE when something else takes records already */
+  /**
+   * Creates the delivery for a loop over all partitions, or over `only`.
+   *
+   * @throws KafkaError INVALID_STATE if another reader is active
+   */
   deliver(only: AssignedPartition | undefined): Delivery {
     const delivery = new Delivery(this.source, only);
     this.deliveries.add(delivery);
     return delivery;
   }
 
-  /** Ends loops over streams that outlived `partitionStreams`: who takes records now reads again what they have in hand, and commits it when it is done. */
+  /**
+   * Ends stream loops that outlived `partitionStreams()`. Their current records are redelivered to the next
+   * reader.
+   */
   endDeliveries(): void {
     for (const delivery of this.deliveries) delivery.end();
     this.deliveries.clear();
   }
 
-  /** Puts back what loops have of it and have not handed out. */
+  /** Makes loops return their undelivered records of this partition to its buffer. */
   interrupt(partition: AssignedPartition): void {
     for (const delivery of this.deliveries) delivery.interrupt(partition);
   }
 
-  /** Positions were moved, or found. */
+  /** Wakes the offset fetcher and the fetcher after a position change. */
   moved(): void {
     this.#moved();
   }
@@ -178,14 +192,14 @@ export class ConsumerCore {
     for (const watcher of this.watchers) watcher();
   }
 
-  /** Commits what is done and gives all partitions up, without being closed: for one that has failed. Never rejects. */
+  /** Commits processed offsets and leaves the group after a fatal error, without closing. Never rejects. */
   async abandon(): Promise<void> {
     await this.commitFinished().catch(() => {});
     await this.membership?.leave().catch(() => {});
     if (!this.closed) this.assignments.clear('the consumer has failed');
   }
 
-  /** @throws KafkaError CLOSED */
+  /** @throws KafkaError CLOSED if the consumer or the client is closed */
   open(): void {
     if (this.closed || this.cluster.closed.aborted) throw clientError('CLOSED', 'the consumer is closed');
   }
@@ -209,14 +223,14 @@ export class ConsumerCore {
     this.closed = true;
     this.cluster.closed.removeEventListener('abort', this.#clientClosed);
     this.source.close();
-    // What was handed out from now on could not be committed any more, and others may have it already.
+    // Stop delivering. Further records could not be committed and may already belong to another member.
     for (const partition of this.assignments.partitions.values()) this.interrupt(partition);
     for (const watcher of this.watchers) watcher();
     this.committer.stop();
     this.topicWatch.close();
     this.#finder.close();
     const fetcherClosed = this.#fetcher.close();
-    // One that hangs does not keep the consumer from being closed.
+    // A hung handler must not block the close.
     const inWork = running ?? this.committer.givenBack;
     if (inWork !== undefined) await waitAtMost(clock, until(OF_HANDLERS), inWork);
     let failure: unknown;
@@ -226,13 +240,15 @@ export class ConsumerCore {
     await waitAtMost(clock, until(1), fetcherClosed);
     this.#stopListening();
     this.assignments.clear('the consumer was closed');
-    // A member that was thrown out has nothing to commit or to leave.
+    // Ignore non-retriable errors. A fenced member has nothing to commit and no group to leave.
     if (failure instanceof KafkaError && failure.retriable) throw failure;
   }
 
   /**
-   * Commits what is done, if that happens by itself at all, within `timeout` ms: with the coordinator away for longer, some records come twice rather than the program never
-   * ends. @throws KafkaError
+   * Runs the final auto-commit within `timeout` ms. If the coordinator is unavailable for longer,
+   * redelivering records is better than blocking shutdown.
+   *
+   * @throws KafkaError if the commit fails or times out
    */
   async commitFinished(timeout = this.cluster.closeTimeout): Promise<void> {
     if (!this.committer.automatic || this.cluster.closed.aborted) return;
@@ -293,7 +309,7 @@ export class ConsumerCore {
         if (this.committer.automatic) await this.committer.commitDone(partitions, signal);
       },
       failed: (error) => {
-        // A commit that failed is no reason to end: what was not committed is read again by whoever has the partition next.
+        // A failed commit is not fatal. The next owner of the partition reads the uncommitted records again.
         if (error instanceof KafkaError) this.committer.trouble = error;
         else this.fail(error);
       },

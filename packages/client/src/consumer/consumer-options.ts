@@ -1,4 +1,4 @@
-// What a consumer can be told, what it does when it is not, and what of it makes no sense.
+// Consumer options, their defaults and their validation.
 
 import { clientError } from '../errors/kafka-error.ts';
 import type { ConsumerRecord, RecordOf, TopicPartition } from '../record.ts';
@@ -7,94 +7,141 @@ import type { StartPoint } from './assigned-partition.ts';
 import type { DeserializationError } from './deserialization-error.ts';
 import type { GroupOptions } from './membership.ts';
 
-/** What may be subscribed to: a topic with its types, a name (records as bytes), or a pattern that names have to match. */
+/** A subscription entry: a typed topic, a topic name or a pattern. Names and patterns yield raw bytes. */
 export type Subscribed = AnyTopic | string | RegExp;
 
-/** The records of what was subscribed to. */
+/** The type of the records that a subscription yields. */
 export type RecordsOf<T extends Subscribed> = T extends AnyTopic
   ? RecordOf<T>
   : T extends string
     ? ConsumerRecord<T, Uint8Array | null, Uint8Array | null>
     : ConsumerRecord<string, Uint8Array | null, Uint8Array | null>;
 
-/** A partition to read without a group's help. */
+/** A manually assigned partition. */
 export interface Assignment<T extends AnyTopic | string = AnyTopic | string> {
   readonly topic: T;
   readonly partition: number;
-  /** Default: the group's committed offset when there is a group, else `from`. */
+  /** The start offset. Default: the group's committed offset if there is one, otherwise `from`. */
   readonly offset?: number;
 }
 
-/** Where to read where there is no committed offset. */
+/**
+ * Where to start reading if there is no committed offset. `time` is a Date or milliseconds since the Unix
+ * epoch.
+ */
 export type From = 'earliest' | 'latest' | 'error' | { readonly time: Date | number };
 
 export interface RebalanceListener {
-  /** These partitions are new. */
+  /** Called with newly assigned partitions. */
   assigned?(partitions: readonly TopicPartition[]): void;
   /**
-   * These are about to be given up. What it returns is waited for, within the rebalance time-out; then offsets are committed, unless it
-   * throws. `deadline` is aborted when it is waited for no more: the partitions go without a commit, and the consumer's status tells until it settles.
+   * Called before partitions are revoked. The rebalance waits for the returned promise, then commits offsets
+   * unless the listener threw.
+   *
+   * `deadline` is aborted shortly before `rebalanceTimeout`. The partitions are then released without a
+   * commit, and the consumer's status is `stalled` until the promise settles.
    */
   revoked?(partitions: readonly TopicPartition[], deadline: AbortSignal): void | Promise<void>;
-  /** These are another's already: nothing of them can be committed any more. */
+  /**
+   * Called when partitions were lost and may already belong to another member. Their offsets can no longer be
+   * committed.
+   */
   lost?(partitions: readonly TopicPartition[]): void;
 }
 
-/** All times in ms, all sizes in bytes. */
+/** Consumer options. Durations are in milliseconds and sizes in bytes. */
 export interface CommonConsumerOptions {
-  /** The consumer group. Without one there is no committed offset, and partitions are named with `assign`. */
+  /**
+   * The consumer group (`group.id`). Without it, offsets cannot be committed and partitions must be listed in
+   * `assign`.
+   */
   readonly group?: string;
   /**
-   * Where to read a partition of which the group has no committed offset (or no group is there). Default `latest`, as Kafka's: a new group reads what comes from now on.
-   * `error`: the consumer ends with NO_COMMITTED_OFFSET or OFFSET_OUT_OF_RANGE rather than choose. See docs for what is done when the log does not have a position any more.
+   * Where to start if a partition has no committed offset (`auto.offset.reset`). Default: `latest`, as in
+   * Kafka.
+   *
+   * With `error`, the consumer fails with NO_COMMITTED_OFFSET or OFFSET_OUT_OF_RANGE. The consuming guide
+   * describes how out-of-range positions are handled.
    */
   readonly from?: From;
-  /** Default `read_committed`: records of transactions that are open or were aborted are not seen. */
+  /**
+   * The isolation level (`isolation.level`). Default: `read_committed`, which hides open and aborted
+   * transactions. The Java client defaults to `read_uncommitted`.
+   */
   readonly isolation?: 'read_committed' | 'read_uncommitted';
-  /** Commits what was processed at an interval, before partitions are given up, and at the end. Default true, 5000. */
+  /**
+   * Commits processed offsets periodically, before revocation and on close. Default: enabled, with an
+   * interval of 5,000 ms.
+   */
   readonly autoCommit?: boolean | { readonly interval: number };
   readonly fetch?: {
-    /** Default 1. */
+    /** Minimum size of a fetch response (`fetch.min.bytes`). Default: 1. */
     readonly minBytes?: number;
-    /** How long the broker waits for `minBytes`. Default 500. */
+    /** Maximum time in ms that the broker waits for `minBytes` (`fetch.max.wait.ms`). Default: 500. */
     readonly maxWait?: number;
-    /** Of one fetch from one broker. Default 4 MiB: more only helps where the brokers are far away. */
+    /**
+     * Maximum size of a fetch response (`fetch.max.bytes`). Default: 4 MiB. Raising it helps only on
+     * high-latency links.
+     */
     readonly maxBytes?: number;
-    /** Of one partition in one fetch. A record larger than that still comes. Default 2 MiB. */
+    /**
+     * Maximum bytes per partition in a fetch (`max.partition.fetch.bytes`). A larger record is still
+     * returned. Default: 2 MiB.
+     */
     readonly maxBytesPerPartition?: number;
   };
-  /** For everything fetched and not yet processed, of all partitions, compressed and decompressed. Default 32 MiB. A partition that is waited for gets a batch beyond it. */
+  /**
+   * Memory limit for all fetched but unprocessed records, compressed and decompressed. A partition with a
+   * waiting reader may exceed it by one batch. Default: 32 MiB.
+   */
   readonly bufferBytes?: number;
-  /** Of one batch. Default 128 MiB: a batch that would be larger is an error. */
+  /** Maximum decompressed size of one batch. A larger batch is an error. Default: 128 MiB. */
   readonly maxDecompressedSize?: number;
-  /** Whether the checksum of every batch is checked. Default true. */
+  /** Whether to verify the CRC of every batch (`check.crcs`). Default: true. */
   readonly checkCrcs?: boolean;
-  /** Where the consumer is: it reads from a replica there when the brokers are set up for it (KIP-392). */
+  /**
+   * The consumer's rack (`client.rack`). It enables fetching from a nearby replica if the brokers support
+   * that (KIP-392).
+   */
   readonly rack?: string;
-  /** What to do with a record that its serde refuses. Default: the loop ends with the error, and the next one meets it again. `skip` passes over the record. */
+  /**
+   * Decides what happens when a record cannot be deserialized. `skip` skips it. `stop`, the default, makes
+   * the loop throw the error, and the next loop starts at the same record.
+   */
   readonly onDeserializationError?: (error: DeserializationError) => 'skip' | 'stop';
   readonly onRebalance?: RebalanceListener;
   /** Closes the consumer when aborted. */
   readonly signal?: AbortSignal;
-  /** `auto`: KIP-848 where the broker has it, else classic. Default `auto`. */
+  /**
+   * The group protocol. `auto` uses `consumer` (KIP-848) if the broker supports it, otherwise `classic`.
+   * Default: `auto`.
+   */
   readonly protocol?: GroupOptions['protocol'];
-  /** Of the classic protocol, in order of preference: names, or assignors of your own. Default `['cooperative-sticky', 'range']`. */
+  /**
+   * Assignors for the classic protocol in order of preference, as names or custom assignors. Default:
+   * `['cooperative-sticky', 'range']`.
+   */
   readonly assignors?: GroupOptions['assignors'];
-  /** Of KIP-848; default: the broker's. */
+  /** The server-side assignor for KIP-848 (`group.remote.assignor`). Default: the broker's choice. */
   readonly remoteAssignor?: string;
-  /** A static member (KIP-345): may go and come back within the session time-out without a rebalance. */
+  /**
+   * Enables static membership (`group.instance.id`, KIP-345). The member can restart within `sessionTimeout`
+   * without a rebalance.
+   */
   readonly instanceId?: string;
-  /** Default 45,000. */
+  /**
+   * Time in ms without a heartbeat after which the member is removed (`session.timeout.ms`). Default: 45,000.
+   */
   readonly sessionTimeout?: number;
-  /** Default 3,000. */
+  /** Time between heartbeats in ms (`heartbeat.interval.ms`). Default: 3,000. */
   readonly heartbeatInterval?: number;
-  /** How long a rebalance waits for what is being processed. Default 60,000. */
+  /** Maximum time in ms that a rebalance waits for records in progress. Default: 60,000. */
   readonly rebalanceTimeout?: number;
-  /** How often topics are looked at for new partitions, and patterns for new topics. Default 30,000. */
+  /** Interval in ms for detecting new partitions and new topics that match a pattern. Default: 30,000. */
   readonly topicRefresh?: number;
 }
 
-/** Either `topics`, with a `group` that shares their partitions, or `assign`. */
+/** Options for `kafka.consumer()`. Pass either `topics` with a `group`, or `assign`. */
 export type ConsumerOptions<T extends Subscribed = Subscribed> = CommonConsumerOptions &
   (
     | { readonly topics: readonly T[]; readonly assign?: undefined }
@@ -104,7 +151,7 @@ export type ConsumerOptions<T extends Subscribed = Subscribed> = CommonConsumerO
 export interface ConsumerSettings {
   readonly from: StartPoint | 'error';
   readonly isolation: 'read_committed' | 'read_uncommitted';
-  /** undefined: no automatic commits. */
+  /** Undefined if auto-commit is disabled. */
   readonly commitInterval: number | undefined;
   readonly minBytes: number;
   readonly maxWait: number;
@@ -119,10 +166,14 @@ export interface ConsumerSettings {
 }
 
 const MIB = 1024 * 1024;
-/** What the fields of requests hold. */
+/** The largest value that the request fields can hold. */
 const INT32 = 2 ** 31 - 1;
 
-/** @throws KafkaError INVALID_ARGUMENT */
+/**
+ * Validates the options and applies defaults.
+ *
+ * @throws KafkaError INVALID_ARGUMENT if an option is invalid
+ */
 export function consumerSettings(options: CommonConsumerOptions): ConsumerSettings {
   const { fetch = {}, autoCommit = true } = options;
   const interval = typeof autoCommit === 'object' ? autoCommit.interval : autoCommit ? 5000 : undefined;
@@ -184,7 +235,7 @@ function atLeast(name: string, value: number, least: number, most = Number.MAX_S
   );
 }
 
-/** Undefined, or text: a number would be found out when the first request is written. */
+/** Validates an optional string now, so that the error does not surface in the first request. */
 function text(name: string, value: string | undefined): void {
   if (value === undefined || (typeof value === 'string' && value !== '')) return;
   throw clientError(

@@ -1,4 +1,4 @@
-// A consumer that reads nothing says why.
+// Tests that a stalled consumer reports the reason.
 
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';

@@ -1,21 +1,25 @@
-// What a consumer says of itself: the first of these that holds.
-//
-//   closed · failed · no broker can be reached · what its group says (joining, rebalancing, stalled) · a handler or listener that does not end · commits that fail · a partition that
-//   cannot be fetched, or is held back by a transaction that does not end · running
+// Computes a consumer's status. The first matching condition wins:
+// - closed, failed or not started;
+// - no broker is reachable;
+// - the group is stalled, joining or rebalancing;
+// - a handler or rebalance listener is stuck;
+// - commits or topic lookups fail;
+// - a partition cannot be fetched, or is blocked by a long transaction;
+// - otherwise, running.
 
 import type { KafkaError } from '../errors/kafka-error.ts';
 import type { AssignedPartition } from './assigned-partition.ts';
 import type { MembershipState } from './membership.ts';
 
 export type ConsumerStatus =
-  /** Nothing has been asked of it yet. */
+  /** The consumer has not been started. */
   | { readonly state: 'idle' }
   | { readonly state: 'joining' }
   | { readonly state: 'running' }
   | { readonly state: 'rebalancing' }
-  /** It tries again by itself, or waits for the application; `why` says what is in the way. */
+  /** The consumer is retrying or waiting for the application. `reason` describes the cause. */
   | { readonly state: 'stalled'; readonly why: string; readonly error?: unknown }
-  /** It will not go on; every call throws this error. */
+  /** The consumer has failed permanently. Every call throws `error`. */
   | { readonly state: 'failed'; readonly error: unknown }
   | { readonly state: 'closed' };
 
@@ -23,23 +27,26 @@ export interface StatusInputs {
   readonly started: boolean;
   readonly closed: boolean;
   readonly failure: unknown;
-  /** Why no broker can be reached. */
+  /** The connection error if no broker is reachable. */
   readonly unreachable: KafkaError | undefined;
   readonly membership: MembershipState | undefined;
-  /** What a run says is in the way. */
+  /** Describes a stuck `run()` handler. */
   readonly handler: string | undefined;
-  /** Which listener to rebalances has not come to an end. */
+  /** Describes a stuck rebalance listener. */
   readonly listener: string | undefined;
   readonly commits: KafkaError | undefined;
   readonly topics: KafkaError | undefined;
   readonly partitions: Iterable<AssignedPartition>;
-  /** Monotonic ms. */
+  /** Monotonic time, in ms. */
   readonly now: number;
 }
 
-/** From this many failures in a row on, a partition counts as stalled; from the first on when that was an answer which did not come: it took long already. */
+/** Consecutive failures after which a partition counts as stalled. A timeout counts immediately. */
 const STALLED_FROM = 3;
-/** ms that a transaction may be open before it counts as being in the way: what Java's producers allow theirs by default. */
+/**
+ * Time after which an open transaction is reported. It equals the Java producer's default transaction
+ * timeout.
+ */
 const LONG_TRANSACTION = 60_000;
 
 export function consumerStatus(inputs: StatusInputs): ConsumerStatus {

@@ -1,4 +1,4 @@
-// `createConsumer`: the application's side of a consumer.
+// Implements the public `Consumer` interface on top of `ConsumerCore`.
 
 import type { CloseOptions } from '../cluster/close-options.ts';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -39,20 +39,21 @@ import type { RunContext, RunOptions } from './run/run-options.ts';
 import { StalledWork } from './run/stalled-work.ts';
 import { Subscription } from './subscription.ts';
 
-/** What a consumer takes from the client around it. */
+/** Dependencies that the client passes to a consumer. */
 export interface ConsumerContext {
-  /** Default: the groups of a real cluster. */
+  /** Replaces the group membership implementation, for tests. */
   readonly createMembership?: MembershipFactory;
-  /** Where dead letters go when `deadLetter` names no producer. */
+  /** Provides the dead-letter producer if `deadLetter` does not specify one. */
   readonly deadLetters?: NonNullable<RunContext['deadLetters']>;
 }
 
 const DEFAULT_BATCH = 1000;
 
 /**
- * A consumer of topics (sharing their partitions with the other members of its group) or of named partitions. It does nothing until it is read from, or
- * `start`ed.
- * @throws KafkaError INVALID_ARGUMENT
+ * Creates a consumer for subscribed topics or manually assigned partitions. It is idle until the first read
+ * or `start()`.
+ *
+ * @throws KafkaError INVALID_ARGUMENT if an option is invalid
  */
 export function createConsumer<const T extends Subscribed>(
   cluster: Cluster,
@@ -67,12 +68,12 @@ class ClusterConsumer implements Consumer {
   readonly #context: ConsumerContext;
   readonly #manual: boolean;
   readonly #signal: AbortSignal | undefined;
-  /** What takes records now: `for await`, `run`, … */
+  /** Describes the active reader, such as a `for await` loop or `run()`. */
   #taker: string | undefined;
   #running: Promise<void> | undefined;
-  /** Somebody has been told how closing ends. */
+  /** True once a `close()` caller has received the close result. */
   #told = false;
-  /** Of the run that is going on. */
+  /** Stall reports of the active `run()`. */
   #stalledWork: StalledWork | undefined;
 
   constructor(cluster: Cluster, options: ConsumerOptions, context: ConsumerContext) {
@@ -187,7 +188,7 @@ class ClusterConsumer implements Consumer {
   processed(record: TopicPartition & { readonly offset: number }): void {
     checkOffset(record);
     const partition = this.#core.assignments.get(record);
-    // One that was not handed out since the position was last moved has not been read yet, as far as commits are concerned.
+    // Ignore a record that has not been delivered since the last seek.
     if (partition !== undefined && record.offset < partition.position)
       this.#core.source.done(partition.owned, record.offset + 1);
   }
@@ -244,7 +245,7 @@ class ClusterConsumer implements Consumer {
       partition.paused = true;
       this.#core.interrupt(partition);
     }
-    // What they have buffered may be in the way of others.
+    // The buffers of paused partitions may have to be evicted to make space for others.
     this.#core.moved();
   }
 
@@ -324,7 +325,7 @@ class ClusterConsumer implements Consumer {
   ): Promise<readonly FoundOffset[]> {
     const queries = times.map((at) => {
       const time = typeof at.time === 'number' ? at.time : at.time.getTime();
-      // Those below 0 mean the first and the last offset to a broker.
+      // Negative timestamps mean earliest and latest in ListOffsets.
       if (Number.isSafeInteger(time) && time >= 0) return { ...named(at), at: { time } };
       throw clientError('INVALID_ARGUMENT', `${String(at.time)} is no time`, named(at));
     });
@@ -365,12 +366,13 @@ class ClusterConsumer implements Consumer {
     this.#signal?.removeEventListener('abort', this.#onAbort);
     const closed = this.#core.close(options, this.#running);
     if (!isProcessing(this.#core.source)) {
-      // `await using` after a `close` that failed would throw the same again.
+      // Do not throw the same error again from `await using`.
       if (this.#told) return closed.catch(() => {});
       this.#told = true;
       return closed;
     }
-    // A handler of this consumer would wait for itself: the rest follows when it has ended, and what goes wrong then is told to who calls from outside.
+    // Awaiting the close inside a handler would deadlock. It completes after the handler returns, and an
+    // outside caller gets any error.
     closed.catch(() => {});
     await this.#core.commitFinished().catch(() => {});
   }
@@ -383,7 +385,11 @@ class ClusterConsumer implements Consumer {
     return [...this.#core.assignments.partitions.values()];
   }
 
-  /** @throws KafkaError CLOSED, INVALID_STATE */
+  /**
+   * Registers the only active reader.
+   *
+   * @throws KafkaError CLOSED, or INVALID_STATE if another reader is active
+   */
   #take(what: string): void {
     this.#core.open();
     if (this.#taker !== undefined) {
@@ -396,10 +402,10 @@ class ClusterConsumer implements Consumer {
     this.#core.start();
   }
 
-  /** Nobody takes records any more. */
+  /** Unregisters the active reader. */
   #released(): void {
     this.#taker = undefined;
-    // It will never read again: the others of its group are to have its partitions, whether somebody closes it or not.
+    // A failed consumer never reads again, so release its partitions even if it is never closed.
     if (this.#core.source.failure !== undefined) void this.#core.abandon();
   }
 

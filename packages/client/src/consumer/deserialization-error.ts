@@ -1,13 +1,13 @@
-// A record whose key or value its topic's serde refused. Everything else about the record is known, so that it can be passed over, or kept
-// elsewhere (a dead letter) as it was.
-
 import { KafkaError } from '../errors/kafka-error.ts';
 import type { RawRecord } from './record-source.ts';
 
-/** DESERIALIZATION_FAILED; `cause` is what the serde threw. */
+/**
+ * Thrown when a record's key or value cannot be deserialized. Its code is DESERIALIZATION_FAILED, and `cause`
+ * is the serde's error. It carries the raw record, which can be skipped or sent to a dead-letter topic.
+ */
 export class DeserializationError extends KafkaError {
   override readonly name: string = 'DeserializationError';
-  /** The record with key and value as bytes. */
+  /** The record, with its key and value as bytes. */
   readonly record: RawRecord;
 
   constructor(part: 'key' | 'value', serde: string, record: RawRecord, cause: unknown) {

@@ -1,4 +1,4 @@
-// A consumer that has failed keeps no partitions from the others of its group, although nobody closes it.
+// Tests that a failed consumer releases its partitions even if it is never closed.
 
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
@@ -8,7 +8,7 @@ import type { Consumer } from './consumer-api.ts';
 import { createConsumer } from './consumer.ts';
 import type { Membership, OffsetToCommit } from './membership.ts';
 
-/** The only member of its group, with one partition of which nothing was committed. */
+/** A single-member group in which one partition has no committed offset. */
 class Alone implements Membership {
   readonly state = { state: 'running' } as const;
   readonly metadata = undefined;

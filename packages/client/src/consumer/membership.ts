@@ -1,12 +1,14 @@
-// What a consumer needs from its group, whichever protocol the group speaks (classic, KIP-848) or when there is none (manual assignment).
-//
+// The interface between a consumer and its group, for both the classic protocol and KIP-848.
 //   ┌────────────┐  assigned / revoke / lost   ┌──────────┐
 //   │ Membership │ ──────────────────────────> │ Consumer │
 //   │            │ <────────────────────────── │          │
 //   └────────────┘  commit, subscribe, leave   └──────────┘
 //
-// Must stay true: a membership heartbeats on its own, whatever the application does; a partition is handed to nobody else before `revoke`
-// resolved (it resolves within the rebalance time-out, or the partition is lost); after `lost` nothing is committed for it.
+// Invariants:
+// - A membership sends heartbeats independently of the application.
+// - A partition is not reassigned before `revoke` resolves. If that exceeds the rebalance timeout, the
+//   partition is lost.
+// - Nothing is committed for a partition after `lost`.
 
 import type { KafkaError } from '../errors/kafka-error.ts';
 import type { GroupMetadata, OffsetToCommit } from '../group-position.ts';
@@ -16,13 +18,13 @@ import type { OwnAssignor } from './group/assignor/own-assignor.ts';
 
 export type { GroupMetadata, OffsetToCommit } from '../group-position.ts';
 
-/** What the coordinator said of committed offsets when it was asked once. */
+/** The result of a single OffsetFetch attempt. */
 export interface CommittedAnswer {
-  /** Partitions that are neither here nor open have no committed offset. */
+  /** The committed offsets. Partitions in neither `found` nor `pending` have none. */
   readonly found: readonly OffsetToCommit[];
-  /** To be asked for again. */
+  /** Partitions to retry. */
   readonly open: readonly TopicPartition[];
-  /** What is in the way of those; undefined: there are none. */
+  /** The error of the pending partitions, or undefined if there are none. */
   readonly why?: KafkaError;
 }
 
@@ -31,61 +33,81 @@ export type MembershipState =
   | { readonly state: 'running' }
   | { readonly state: 'rebalancing' }
   | { readonly state: 'left' }
-  /** It tries again by itself; `why` says what is in the way. */
+  /** The member is retrying. `reason` describes the cause. */
   | { readonly state: 'stalled'; readonly why: string; readonly error?: KafkaError }
-  /** It will not try again: the consumer ends with this error. */
+  /** The member has stopped permanently, and the consumer fails with this error. */
   | { readonly state: 'failed'; readonly error: KafkaError };
 
-/** What the consumer does when its group decides. */
+/** The consumer's callbacks for group events. */
 export interface MembershipHandler {
-  /** These partitions are new; the consumer finds their positions and fetches. */
+  /** Called with newly assigned partitions. */
   assigned(partitions: readonly TopicPartition[]): void;
-  /** These are to be given up: let what is being processed end, commit, stop. `deadline` (monotonic ms): the group does not wait longer. */
+  /**
+   * Finishes processing, commits and stops fetching these partitions. The group waits until `deadline`
+   * (monotonic ms).
+   */
   revoke(partitions: readonly TopicPartition[], deadline: number): Promise<void>;
-  /** These are another's already: stop at once, commit nothing. */
+  /** Stops consuming these partitions immediately, without a commit. */
   lost(partitions: readonly TopicPartition[]): void;
-  /** `state` changed. */
+  /** Called when `state` changes. */
   changed(state: MembershipState): void;
 }
 
 export interface Membership {
   readonly state: MembershipState;
   readonly metadata: GroupMetadata | undefined;
-  /** Begins to join; `handler` hears of everything from now on. */
+  /** Starts joining the group. Events go to `handler`. */
   start(handler: MembershipHandler): void;
-  /** Other topics from now on (their names, patterns already resolved). */
+  /** Replaces the subscribed topics. Patterns are already resolved to names. */
   subscribe(topics: readonly string[]): void;
   /**
-   * The committed offsets of these partitions; those without one are left out. Waits for open transactions to end (require stable).
+   * Fetches committed offsets, omitting partitions that have none. Waits for pending transactional commits
+   * (`RequireStable`).
+   *
    * @throws KafkaError
    */
   committed(partitions: readonly TopicPartition[], signal?: AbortSignal): Promise<readonly OffsetToCommit[]>;
-  /** The same, asked once: waits for nothing. @throws KafkaError of what does not pass by waiting */
+  /**
+   * Like `committed()`, but makes a single attempt.
+   *
+   * @throws KafkaError for a non-retriable error
+   */
   committedOnce(partitions: readonly TopicPartition[], signal?: AbortSignal): Promise<CommittedAnswer>;
-  /** Retries what may be retried. @throws KafkaError when the member was fenced, or rebalanced away from a partition */
+  /**
+   * Commits offsets, retrying on retriable errors.
+   *
+   * @throws KafkaError if the member was fenced or no longer owns a partition
+   */
   commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal): Promise<void>;
   /**
-   * Leaves the group (a static member stays until its session ends) and stops. The handler is not called any more.
-   * @param tell false: the group is not told, and keeps the member's place until its session ends
+   * Leaves the group and stops calling the handler. A static member stays in the group until its session
+   * times out.
+   *
+   * @param notify if false, the coordinator is not notified and keeps the member until its session times out
    */
   leave(tell?: boolean): Promise<void>;
 }
 
-/** Of a group's member. All times in ms. */
+/** Options of a group member. Durations are in milliseconds. */
 export interface GroupOptions {
   readonly groupId: string;
-  /** KIP-345. */
+  /** Enables static membership (KIP-345). */
   readonly groupInstanceId?: string | undefined;
-  /** `auto`: KIP-848 where the brokers have it and no classic member is in the group, else classic. Default: `auto`. */
+  /**
+   * `auto` uses KIP-848 if the brokers support it and the group has no classic member. Otherwise it uses the
+   * classic protocol.
+   */
   readonly protocol: 'auto' | 'classic' | 'consumer';
   /**
-   * Of the classic protocol, in order of preference. As in Java, members keep their partitions while they join (KIP-429) only if all
-   * of these are cooperative: `['cooperative-sticky']` does, and joins groups of Java's default (`range, cooperative-sticky`);
-   * with `range` in it everything is given up in each rebalance, and groups of librdkafka's default (`range, roundrobin`) can be joined.
-   * With one of the application's own `auto` means the classic protocol.
+   * Assignors for the classic protocol, in order of preference. As in the Java client, rebalancing is
+   * cooperative (KIP-429) only if all of them are.
+   * - `['cooperative-sticky']` is cooperative and compatible with Java's default (`range,
+   *   cooperative-sticky`).
+   * - A list with `range` is eager, and compatible with librdkafka's default (`range, roundrobin`).
+   * - A custom assignor makes `auto` choose the classic protocol.
    */
   readonly assignors: readonly (AssignorName | OwnAssignor)[];
-  /** KIP-848; undefined: the broker's default. */
+  /** The server-side assignor (KIP-848). Undefined selects the broker's default. */
   readonly remoteAssignor?: string | undefined;
   readonly sessionTimeout: number;
   readonly heartbeatInterval: number;

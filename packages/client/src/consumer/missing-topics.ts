@@ -1,4 +1,4 @@
-// What a consumer's status says while topics that it is to read are not there.
+// Errors that a consumer's status reports while subscribed topics do not exist.
 
 import { ErrorCode } from '@moldau/protocol';
 
@@ -12,7 +12,7 @@ export function noTopic(topic: string): KafkaError {
   });
 }
 
-/** Of a subscription with nothing but patterns. */
+/** The error for a subscription that has only patterns. */
 export function nothingMatches(): KafkaError {
   return brokerError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, {
     message: 'no topic matches the patterns',

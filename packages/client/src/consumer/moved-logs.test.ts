@@ -1,4 +1,5 @@
-// Logs that are cut, made anew or shortened while records are in work: what is still there is read, and nothing is committed of what is gone.
+// Tests logs that are truncated, recreated or trimmed while records are being processed. The remaining
+// records must be read, and no offset of a removed record may be committed.
 
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';

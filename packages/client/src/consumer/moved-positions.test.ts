@@ -1,4 +1,5 @@
-// Positions that are moved while records are in work: what is said of the old ones counts no more, and none of them runs beside its replay.
+// Tests seeks while records are being processed. Progress on the old position is ignored, and a record never
+// runs concurrently with its own replay.
 
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';

@@ -1,7 +1,9 @@
-// Whatever is done to a consumer at random (loops of all kinds that are left, seeks, pauses, rebalances, little memory, leaders that move), it reads on afterwards: to the
-// end of all partitions; and, sent back to their beginning, each record once and in order. And nothing is committed that was not processed.
+// Randomized test that a consumer never stalls. It mixes abandoned loops of every kind, seeks, pauses,
+// rebalances, a small buffer and leader changes. Afterwards the consumer must reach the end of every
+// partition, and must read each record once and in order after a seek to the start. No unprocessed record may
+// be committed.
 //
-//   STALL_SEEDS=1000 node --test packages/client/src/consumer/no-stalls.test.ts     more worlds
+//   STALL_SEEDS=1000 node --test packages/client/src/consumer/no-stalls.test.ts     runs more seeds
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -18,16 +20,16 @@ const PARTITIONS = 5;
 
 const at = (partition: number): { topic: string; partition: number } => ({ topic: 't', partition });
 
-/** A group that gives and takes partitions as the test says, and keeps their offsets. */
+/** A fake group that assigns and revokes partitions on demand and stores their offsets. */
 class RestlessGroup implements Membership {
   readonly state = { state: 'running' } as const;
   readonly metadata = undefined;
   readonly #world: World;
   readonly #owned = new Set<number>();
   readonly #offsets = new Map<number, OffsetToCommit>();
-  /** Records whose processing came to its end, as `partition@offset`. */
+  /** Fully processed records, as `partition@offset`. */
   readonly processed = new Set<string>();
-  /** Commits that passed over some that are not. */
+  /** Commits that skipped an unprocessed record. */
   readonly tooEarly: string[] = [];
   #handler: MembershipHandler | undefined;
   #revoking = false;
@@ -49,7 +51,7 @@ class RestlessGroup implements Membership {
     if (missing.length > 0) this.#handler?.assigned(missing.map(at));
   }
 
-  /** A partition is given up, or lost, and comes back. */
+  /** Revokes or loses a partition, then reassigns it. */
   async move(partition: number, lost: boolean): Promise<void> {
     if (this.#revoking || !this.#owned.has(partition)) return;
     const { clock } = this.#world.scheduler;
@@ -64,7 +66,7 @@ class RestlessGroup implements Membership {
     this.giveAll();
   }
 
-  /** The first record that is not processed. */
+  /** Returns the first unprocessed offset. */
   firstOpen(partition: number): number {
     let offset = 0;
     while (this.processed.has(`${partition}@${offset}`)) offset++;
@@ -141,7 +143,7 @@ class Chaos {
     else this.consumer.seek(one, this.any(this.#group.firstOpen(one.partition) + 1));
   }
 
-  /** Some kind of loop for a while, left in some way. */
+  /** Runs a random kind of loop for a random time. */
   async read(): Promise<void> {
     const over = new AbortController();
     const { signal } = over;
@@ -186,14 +188,14 @@ class Chaos {
     }
   }
 
-  /** All partitions are here, and wanted. */
+  /** Waits until all partitions are assigned, then resumes them. */
   async #calm(): Promise<void> {
     await this.world.sleep(2_000);
     assert.equal(this.consumer.assignment.length, PARTITIONS);
     this.consumer.resume(this.consumer.assignment);
   }
 
-  /** Reads everything but `stuck` partitions: of those the first record is never done. */
+  /** Reads without disturbances. The first `stuck` partitions never finish their first record. */
   async #readQuietly(kind: 'loop' | 'run' | 'streams', stuck: number, signal: AbortSignal): Promise<void> {
     const { consumer } = this;
     const done = async (record: ConsumerRecord): Promise<void> => {
@@ -216,7 +218,7 @@ class Chaos {
     }
   }
 
-  /** Who reads in peace comes to the end of every partition, but for those that are stuck. */
+  /** Checks that an undisturbed reader reaches the end of every partition that is not stuck. */
   async readToEnd(): Promise<void> {
     await this.#calm();
     const kind = (['loop', 'run', 'streams'] as const)[this.any(3)]!;
@@ -232,7 +234,7 @@ class Chaos {
     await reading;
   }
 
-  /** The records of each partition from its beginning on, as they come. */
+  /** Seeks to the start and checks that each partition's records arrive in order. */
   async readAll(): Promise<void> {
     await this.#calm();
     for (const one of this.consumer.assignment) this.consumer.seek(one, 'earliest');

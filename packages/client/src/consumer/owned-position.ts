@@ -1,11 +1,10 @@
-// One stay of a partition at a position: from where reading began until the position is moved otherwise than by reading, or the partition goes.
+// A handle to an assigned partition that is valid until the next seek, reset or revocation.
 //
-//   assigned ──> OwnedPosition ──seek, rewind, log cut, topic made anew──> another OwnedPosition ──> ... ──> taken away
-//                     │                                                         │
-//                     └ records handed out ── done, hold, release: ignored ─────┘
+//   assigned ──> OwnedPosition ──seek, rewind, truncation, topic recreated──> new OwnedPosition ──> revoked
 //
-// Who processes records has this in hand, not the partition. So what is said of records that were handed out before a seek cannot be taken for what
-// was handed out after it: else a handler of the old position, which ends late, would have committed the replay that the seek asked for.
+// Processors hold this handle instead of the partition, and calls with an invalidated handle are ignored.
+// Otherwise a slow handler from before a seek could commit offsets and skip the replay that the seek
+// requested.
 
 import { KafkaError } from '../errors/kafka-error.ts';
 import type { AssignedPartition } from './assigned-partition.ts';
@@ -15,7 +14,7 @@ export class OwnedPosition implements OwnedPartition {
   readonly topic: string;
   readonly partition: number;
   readonly of: AssignedPartition;
-  /** Records of it were given to somebody. */
+  /** Whether any record was delivered through this handle. */
   handedOut = false;
   readonly #controller = new AbortController();
 
@@ -29,7 +28,7 @@ export class OwnedPosition implements OwnedPartition {
     return this.#controller.signal;
   }
 
-  /** Whether what is said of its records still counts. */
+  /** Whether this handle is still current. */
   get counts(): boolean {
     return !this.#controller.signal.aborted;
   }
@@ -39,7 +38,10 @@ export class OwnedPosition implements OwnedPartition {
   }
 }
 
-/** Whether the partition is still this consumer's, and is read from elsewhere; else it was taken away. Of an `OwnedPartition` whose signal is aborted. */
+/**
+ * For an invalidated handle, returns true if the cause was a position change and false if it was a
+ * revocation.
+ */
 export function hasMoved({ signal }: OwnedPartition): boolean {
   return signal.reason instanceof KafkaError && signal.reason.code === 'POSITION_MOVED';
 }

@@ -1,10 +1,11 @@
-// Whether a call comes out of a handler that is in work: `close` waits for handlers, and one that closes its own consumer would wait for itself.
+// Detects whether a call originates in a running handler. `close()` waits for handlers, so a handler that
+// closes its own consumer would deadlock.
 //
-//   run ──> handler(record) ──> ... await ... ──> consumer.close()      inside: begins to close and returns; the rest follows when the handler has ended
-//   SIGTERM ───────────────────────────────────> consumer.close()      outside: returns when everything is over
+//   run ──> handler(record) ──> ... await ... ──> consumer.close()      inside: starts closing and returns
+//   SIGTERM ───────────────────────────────────> consumer.close()      outside: waits for the shutdown
 //
-// Nothing but the flow of the call tells the two apart (the same function may be called from both), so handlers are called with an AsyncLocalStorage.
-// What a handler started and did not wait for is inside only as long as the handler itself is in work: behind its end nothing can wait for itself.
+// Only the async context distinguishes the two cases, so handlers run in an AsyncLocalStorage. Background
+// work started by a handler counts as inside only until that handler finishes.
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 
@@ -16,7 +17,7 @@ interface Processing {
 
 const flow = new AsyncLocalStorage<Processing | undefined>();
 
-/** Calls a handler on behalf of these (its consumer's source, its client's cluster). */
+/** Runs a handler in a scope that belongs to `owners` (the consumer's source and the client's cluster). */
 export async function processing<T>(owners: readonly object[], handler: () => Promise<T>): Promise<T> {
   const mark: Processing = { owners, outer: flow.getStore(), over: false };
   try {
@@ -26,7 +27,7 @@ export async function processing<T>(owners: readonly object[], handler: () => Pr
   }
 }
 
-/** Whether the call at hand comes out of a handler that is called on behalf of `owner` and has not ended. */
+/** Returns whether the caller is inside a running handler of `owner`. */
 export function isProcessing(owner: object): boolean {
   for (let mark = flow.getStore(); mark !== undefined; mark = mark.outer) {
     if (!mark.over && mark.owners.includes(owner)) return true;
@@ -34,7 +35,7 @@ export function isProcessing(owner: object): boolean {
   return false;
 }
 
-/** Calls `work` as if from outside of all handlers. */
+/** Calls `work` outside any handler scope. */
 export function outsideOfHandlers<T>(work: () => T): T {
   return flow.run(undefined, work);
 }

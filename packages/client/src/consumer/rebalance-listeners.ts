@@ -1,17 +1,19 @@
-// The application's listeners to what happens to its partitions.
+// Invokes the application's rebalance listeners.
 //
-// `revoked` may take its time, and the group waits for it: but not for ever. One that has not settled shortly before the group's patience ends is left alone,
-// and the member joins in time; else a promise that never settles would get it thrown out.
+// The group waits for `revoked` listeners. The wait ends shortly before the rebalance timeout, so that a hung
+// listener cannot get the member removed from the group.
 //
-// Must stay true: every listener is called, whatever the others do; what one throws is told. Where one has not done its part (it may have wanted to store
-// what was processed), nothing is to be committed: it is read again.
+// Invariants:
+// - Every listener is called even if others fail, and every error is reported.
+// - Nothing is committed if a `revoked` listener fails or times out, because it may have been storing
+//   processed results.
 
 import type { Clock } from '@moldau/runtime';
 
 import type { TopicPartition } from '../record.ts';
 import type { RebalanceListener } from './consumer-options.ts';
 
-/** The part of the time that is kept for what follows, and at most so much of it, ms. */
+/** The fraction of the remaining time that is reserved for committing and rejoining, and its cap in ms. */
 const KEPT_PART = 0.1;
 const LONGEST_KEPT = 5_000;
 
@@ -19,7 +21,7 @@ export class RebalanceListeners {
   readonly #clock: Clock;
   readonly #failed: (error: unknown) => void;
   readonly #all = new Set<RebalanceListener>();
-  /** Calls of `revoked` that were not waited for to the end, and what is said of them. */
+  /** Timed-out `revoked` calls that are still pending, with their status messages. */
   readonly #late = new Map<object, string>();
 
   constructor(clock: Clock, failed: (error: unknown) => void) {
@@ -27,7 +29,7 @@ export class RebalanceListeners {
     this.#failed = failed;
   }
 
-  /** Returns how to stop it. */
+  /** Adds a listener. Returns a function that removes it. */
   add(listener: RebalanceListener): () => void {
     this.#all.add(listener);
     return () => void this.#all.delete(listener);
@@ -41,7 +43,10 @@ export class RebalanceListeners {
     this.#tell((listener) => listener.lost?.(partitions));
   }
 
-  /** One after the other, until `deadline` (monotonic ms) comes near. Whether all have done their part. */
+  /**
+   * Calls the listeners in order, waiting until shortly before `deadline` (monotonic ms). Returns whether all
+   * succeeded in time.
+   */
   async revoked(partitions: readonly TopicPartition[], deadline: number): Promise<boolean> {
     const left = Math.max(0, deadline - this.#clock.monotonic());
     const time = left - Math.min(left * KEPT_PART, LONGEST_KEPT);
@@ -70,7 +75,7 @@ export class RebalanceListeners {
     return allDone;
   }
 
-  /** Which listener has not come to an end, for the consumer's status; undefined: all have. */
+  /** Describes a timed-out listener for the consumer's status, or is undefined if there is none. */
   get stalled(): string | undefined {
     for (const why of this.#late.values()) return why;
     return undefined;

@@ -1,19 +1,26 @@
-// Records on their way from the fetcher to whoever processes them: the loop of `for await`, `batches()`, per-partition streams, and `run`.
+// The interface between the fetcher and record processors: `for await`, `batches()`, partition streams and
+// `run()`.
 //
-//   fetcher ──> buffer of each partition ──> take() ──> processing ──> done(partition, next offset) ──> commits
+//   fetcher ──> partition buffers ──> poll() ──> processing ──> done(partition, next offset) ──> commits
 //
-// Must stay true: records of one partition are taken in order, by one taker at a time; what was taken and not done is never committed; a
-// partition on hold keeps its buffer and is fetched no further than its share of the budget; a slow partition never stops another.
+// Invariants:
+// - A partition's records are delivered in order, to one reader at a time.
+// - A delivered record is never committed before it is marked done.
+// - A held partition keeps its buffer and is fetched only up to its portion of the memory budget.
+// - A slow partition never blocks another.
 
 import type { KafkaError } from '../errors/kafka-error.ts';
 import type { ConsumerRecord, Headers, TopicPartition } from '../record.ts';
 
 /**
- * A partition that this consumer has now, read from where it is read now. A partition that comes back after it was away is another object, and so is one
- * whose position was moved otherwise than by reading (a seek, a rewind, a log that was cut, a topic made anew): what is said of an earlier one is ignored.
+ * A handle to an assigned partition. It becomes invalid on revocation, seek, rewind, log truncation or topic
+ * recreation. Later records come with a new handle, and calls with the old one are ignored.
  */
 export interface OwnedPartition extends TopicPartition {
-  /** Aborted when the partition is taken away, or its position moved; `reason` is a KafkaError, POSITION_MOVED in the second case. */
+  /**
+   * Aborted when the handle becomes invalid. `reason` is a KafkaError, with code POSITION_MOVED unless the
+   * partition was revoked or lost.
+   */
   readonly signal: AbortSignal;
 }
 
@@ -21,16 +28,18 @@ export interface OwnedPartition extends TopicPartition {
 export interface TakenRecords<R = ConsumerRecord> {
   readonly partition: OwnedPartition;
   readonly records: readonly R[];
-  /** Behind the last record, and behind markers and removed records that follow it. */
+  /**
+   * The offset after the last record and after any transaction markers or compacted offsets that follow it.
+   */
   readonly nextOffset: number;
-  /** Of the partition when they were fetched. */
+  /** The partition's high watermark at fetch time. */
   readonly highWatermark: number;
 }
 
-/** A record as it was on the wire. */
+/** A record before deserialization. */
 export interface RawRecord extends TopicPartition {
   readonly offset: number;
-  /** ms since 1970; -1 for none. */
+  /** Milliseconds since the Unix epoch, or -1 if the record has no timestamp. */
   readonly timestamp: number;
   readonly leaderEpoch: number;
   readonly key: Uint8Array | null;
@@ -38,46 +47,63 @@ export interface RawRecord extends TopicPartition {
   readonly headers: Headers;
 }
 
-/** A record that a serde refused, and what follows it. It counts as taken. */
+/** A record that was skipped because it could not be deserialized. It counts as delivered. */
 export interface SkippedRecord {
   readonly partition: OwnedPartition;
   readonly record: RawRecord;
-  /** Behind the record; as in `TakenRecords`. */
+  /** The offset after the record, as in `FetchedRecords`. */
   readonly nextOffset: number;
 }
 
 export interface RecordSource<R = ConsumerRecord> {
   /**
-   * The next records of some partition that is not on hold; waits until there are some. undefined: the consumer has been closed.
-   * Partitions take turns. @throws KafkaError that ends the consumer, or a DESERIALIZATION_FAILED: with `skip(error)` the next take goes on behind it
+   * Waits for records and returns up to `maxRecords` from one partition. Partitions that are not held are
+   * served round-robin. Returns undefined once the consumer is closed.
+   *
+   * @throws KafkaError if the consumer has failed, or DESERIALIZATION_FAILED. Call `skip(error)` to continue
+   *   after that record.
    */
   take(maxRecords: number, signal?: AbortSignal): Promise<TakenRecords<R> | undefined>;
-  /** What is buffered of some partition, without waiting; undefined when there is nothing. */
+  /** Like `poll()`, but returns undefined instead of waiting if nothing is buffered. */
   takeNow(maxRecords: number): TakenRecords<R> | undefined;
-  /** Goes on behind the record that the DESERIALIZATION_FAILED which `take` threw is about; undefined: its partition was taken away meanwhile. */
+  /**
+   * Skips the record for which `poll()` threw DESERIALIZATION_FAILED. Returns undefined if its partition has
+   * been revoked since.
+   */
   skip(error: KafkaError): SkippedRecord | undefined;
-  /** A record that was taken, as it was on the wire (for dead letters). */
+  /**
+   * Returns the raw bytes of a polled record, for example for a dead letter.
+   *
+   * @throws KafkaError INVALID_STATE once the record is done or its partition is revoked
+   */
   raw(record: R): RawRecord;
-  /** Everything of the partition before `nextOffset` has been processed and may be committed. Ignored, as all below, once `partition.signal` is aborted. */
+  /**
+   * Marks all records before `nextOffset` as processed, so that they can be committed. Like the methods
+   * below, it does nothing once `partition.signal` is aborted.
+   */
   done(partition: OwnedPartition, nextOffset: number): void;
-  /** `take` passes the partition over until `release`, or until its position is moved. */
+  /** Applies backpressure. `poll()` skips the partition until `release()` or a position change. */
   hold(partition: OwnedPartition): void;
   release(partition: OwnedPartition): void;
-  /** What was taken of the partition and is not done is read again, by whoever takes next; it is on hold no more. */
+  /** Redelivers the partition's polled but unprocessed records, and releases any hold. */
   giveBack(partition: OwnedPartition): void;
-  /** The partition is read again from `offset`: what was buffered or taken counts no more, and `partition.signal` is aborted. */
+  /** Seeks to `offset`. Discards buffered and polled records and aborts `partition.signal`. */
   rewind(partition: OwnedPartition, offset: number): void;
-  /** Called before partitions are given up: resolve when nothing of them is in work any more. `signal` is aborted when time is over. */
+  /**
+   * Adds a listener that runs before partitions are revoked. It must resolve once their records are no longer
+   * being processed. `deadline` is aborted when time runs out. Returns a function that removes the listener.
+   */
   onRevoke(
     listener: (partitions: readonly OwnedPartition[], deadline: AbortSignal) => Promise<void>,
   ): () => void;
-  /** Commits everything that is done, now. */
+  /** Commits all processed offsets now. */
   commit(signal?: AbortSignal): Promise<void>;
   /**
-   * Positions are committed by transactions alone until the returned function is called: nothing is committed at an interval, before partitions are given
-   * up, or at the end. Resolves when no commit is under way any more: one that lands behind a transaction would undo what it committed.
+   * Disables auto-commit (periodic, on revocation and on close) so that transactions can commit offsets
+   * instead. Resolves, with a function that re-enables it, once no commit is in flight. A late commit could
+   * otherwise overwrite a transaction's offsets.
    */
   takeOverCommits(): Promise<() => void>;
-  /** A transaction has committed this position: everything before it is done. */
+  /** Records that a transaction has committed `nextOffset`. All earlier records count as processed. */
   committed(partition: OwnedPartition, nextOffset: number): void;
 }

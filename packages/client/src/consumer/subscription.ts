@@ -1,7 +1,7 @@
-// What a consumer subscribed to: with which serdes a topic is read, and which of the cluster's topics match its patterns.
+// The topics and patterns that a consumer subscribes to, with the serdes of each topic.
 //
-// A topic that is named, as an object or a string, is read as that says, whatever patterns match it too; one that only a pattern matches gives
-// bytes.
+// An explicitly listed topic uses its own serdes even if a pattern also matches it. A topic that only matches
+// a pattern yields raw bytes.
 
 import { clientError } from '../errors/kafka-error.ts';
 import { bytes } from '../serde/bytes.ts';
@@ -13,21 +13,21 @@ import type { RecordSerdes } from './fetch/partition-buffer.ts';
 const RAW: RecordSerdes = { key: nullable(bytes()), value: nullable(bytes()) };
 
 export class Subscription {
-  /** Named topics. */
+  /** The explicitly listed topics. */
   readonly names: readonly string[];
   readonly patterns: readonly RegExp[];
   readonly #serdes = new Map<string, RecordSerdes>();
 
-  /** @throws KafkaError INVALID_ARGUMENT */
+  /** @throws KafkaError INVALID_ARGUMENT if an entry is invalid */
   constructor(subscribed: readonly (Subscribed | AnyTopic)[]) {
-    // Of a text each letter would be taken for a topic.
+    // A plain string would be iterated as one topic per character.
     if (!Array.isArray(subscribed))
       throw clientError('INVALID_ARGUMENT', '`topics` is no array', { hint: "As in `topics: ['orders']`." });
     const names = new Set<string>();
     const patterns: RegExp[] = [];
     for (const one of subscribed) {
       if (one instanceof RegExp) {
-        // Without `g` and `y`, with which a pattern remembers where it matched last.
+        // Drop the `g` and `y` flags, which make a RegExp stateful.
         patterns.push(new RegExp(one.source, one.flags.replace(/[gy]/g, '')));
         continue;
       }
@@ -45,7 +45,7 @@ export class Subscription {
     return this.#serdes.get(topic) ?? RAW;
   }
 
-  /** The topics to be read, sorted. Internal topics only when they are named. */
+  /** Returns the sorted topics to consume. Patterns never match internal topics. */
   resolve(existing: readonly { readonly name: string; readonly internal: boolean }[]): string[] {
     const matching = existing
       .filter(({ name, internal }) => !internal && this.patterns.some((pattern) => pattern.test(name)))

@@ -1,4 +1,4 @@
-// What is told of the topics of a subscription, and when.
+// Tests which topics TopicWatcher reports, and when.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -17,7 +17,7 @@ const info = (name: string): TopicInfo => ({ name, id: ID, internal: false }) as
 const imageOf = (...names: string[]): ClusterImage =>
   ({ topics: new Map(names.map((name) => [name, info(name)])) }) as unknown as ClusterImage;
 
-/** A watch over a cluster that answers once `answer` is called, with the topics it then has. */
+/** Creates a watcher over a fake cluster that responds when `respond` is called. */
 function watchOf(subscribed: (string | RegExp)[], interval = 1_000, image = imageOf()) {
   const told: (readonly string[])[] = [];
   const asked = Promise.withResolvers<readonly TopicInfo[]>();

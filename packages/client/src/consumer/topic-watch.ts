@@ -1,8 +1,10 @@
-// Keeps what a consumer knows of its topics fresh: metadata of those it reads, and, with patterns, the topics of the cluster that match.
+// Periodically refreshes the metadata of the subscribed topics and resolves patterns to topic names.
 //
-//   a look ──interval──> a look ──a topic is gone──> 250 ms, 500 ms, 1 s, … (it may be made again at once) ──> interval
+// After a topic is deleted, it polls after 250 ms, 500 ms, 1 s and so on up to the normal interval, because
+// the topic may be recreated immediately.
 //
-// Must stay true: a topic that is made again is known as another one for as long as the consumer lives, whoever of its group had it before.
+// Invariants: a recreated topic is recognized as such for the consumer's lifetime, regardless of which member
+// owned its partitions.
 
 import { isZeroUuid, uuidEquals } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
@@ -12,43 +14,45 @@ import type { KafkaError } from '../errors/kafka-error.ts';
 import { noTopic, nothingMatches } from './missing-topics.ts';
 import type { Subscription } from './subscription.ts';
 
-/** ms between two looks while a topic that was named is missing. */
+/** Poll interval while an explicitly listed topic is missing. */
 const MISSING_INTERVAL = 5_000;
-/** ms from when a topic is gone to the first look for another of its name; doubled with each. */
+/** Delay of the first poll after a topic is deleted. It doubles with each poll. */
 const GONE_INTERVAL = 250;
-/** How many topics that only patterns matched, and that are no more, are remembered. */
+/** Maximum number of remembered topics that are no longer in the subscription. */
 const MOST_GONE = 1_000;
 
 export interface TopicWatchOptions {
   readonly cluster: Cluster;
   readonly subscription: Subscription;
-  /** ms between two looks. */
+  /** Poll interval, in ms. */
   readonly interval: number;
-  /** The topics to be read are these from now on. */
+  /** Called when the set of topics to consume changes. */
   readonly resolved: (topics: readonly string[]) => void;
 }
 
 export class TopicWatch {
   readonly #options: TopicWatchOptions;
   readonly #closing = new AbortController();
-  /** undefined: a look is under way. */
+  /** Undefined while a poll is in progress. */
   #timer: Timer | undefined;
   #topics: readonly string[] | undefined;
   #looks = 0;
-  /** ms to the next look at most, after a topic has gone. */
+  /** Maximum delay of the next poll after a topic deletion, in ms. */
   #soon = Infinity;
   /** The id that each topic had when it was first seen. */
   readonly #ids = new Map<string, Uint8Array>();
   readonly #gone = new Set<string>();
   #unlisten: () => void = () => {};
-  /** Why topics are not known, or that one is missing; undefined: neither. */
+  /** The last lookup error or missing-topic error, if any. */
   trouble: KafkaError | undefined;
 
   constructor(options: TopicWatchOptions) {
     this.#options = options;
   }
 
-  /** Named topics are told at once: a member that joins its group without them only has it rebalance twice. */
+  /**
+   * Reports listed topics synchronously. A member that joined without them would cause a second rebalance.
+   */
   start(): void {
     const { cluster, subscription } = this.#options;
     if (subscription.patterns.length === 0) this.#tell(subscription.names.toSorted());
@@ -56,7 +60,7 @@ export class TopicWatch {
     void this.#look();
   }
 
-  /** Whether the topic was made after this consumer knew another of its name: all that is in it has come since. */
+  /** Returns whether the topic's id differs from the first one that this consumer saw. */
   madeAnew(topic: string): boolean {
     const first = this.#ids.get(topic);
     const now = this.#options.cluster.image.topics.get(topic)?.id;
@@ -75,12 +79,12 @@ export class TopicWatch {
     this.#timer = undefined;
     let wait = interval;
     try {
-      // What the client knows of topics may be minutes old: partitions were added, or a topic was made anew.
+      // Cached metadata may be minutes old and miss new partitions or a recreated topic.
       if (this.#looks++ > 0) await cluster.refreshMetadata('a consumer looks at its topics');
       const withPatterns = subscription.patterns.length > 0;
       const existing = withPatterns ? await cluster.allTopics({ signal }) : [];
       const topics = subscription.resolve(existing);
-      // Those with a name are waited for by whoever reads them; asking keeps them fresh.
+      // Requesting the topics also keeps them from being evicted from the cache.
       let missing: string | undefined;
       if (topics.length > 0) {
         const found = await cluster.topics(topics, { signal, allowMissing: true });
@@ -93,7 +97,7 @@ export class TopicWatch {
     } catch (error) {
       const trouble = error as KafkaError;
       this.trouble = trouble;
-      // What a person has to mend does not get better by asking often: a refused login may even lock the user out.
+      // Retry quickly only on transient errors. Repeated authentication failures could lock the user out.
       if (trouble.retriable || trouble.code === 'TIMED_OUT')
         wait = Math.min(interval, cluster.retryBackoff.max);
     }
@@ -107,7 +111,7 @@ export class TopicWatch {
     this.#soon = this.#soon < ms ? this.#soon * 2 : Infinity;
   }
 
-  /** Looks for topics that have gone, and remembers those that are there. */
+  /** Detects deleted topics and records the ids of existing ones. */
   #compare({ topics }: ClusterImage): void {
     for (const name of this.#topics ?? []) {
       const id = topics.get(name)?.id;
@@ -119,20 +123,20 @@ export class TopicWatch {
         this.#soon = GONE_INTERVAL;
       }
     }
-    // A look that is under way comes here itself.
+    // A poll in progress schedules the next one itself.
     if (this.#soon === GONE_INTERVAL && this.#timer !== undefined) this.#lookAfter(Infinity);
   }
 
   #tell(topics: readonly string[]): void {
     if (sameTopics(topics, this.#topics)) return;
     this.#topics = topics;
-    // Others of this client may have asked for them before: nobody tells of them anew.
+    // The topics may already be cached for another consumer, in which case no new image is published.
     this.#compare(this.#options.cluster.image);
     this.#forget(topics);
     this.#options.resolved(topics);
   }
 
-  /** Patterns may match new names without end. */
+  /** Bounds the id map, because a pattern can match an unlimited number of topics over time. */
   #forget(except: readonly string[]): void {
     if (this.#ids.size <= except.length + MOST_GONE) return;
     const kept = new Set(except);

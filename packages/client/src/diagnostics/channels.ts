@@ -1,17 +1,16 @@
-// What the client tells about itself while it works, through node:diagnostics_channel: free when nobody listens. OpenTelemetry
-// (@moldau/otel) and tests subscribe; nothing here depends on them.
+// The client's `node:diagnostics_channel` events, used by @moldau/otel and by tests.
 //
-// `tracing:moldau.<name>:start|end|asyncStart|asyncEnd|error` are tracing channels around an operation, each with one mutable context object
-// for all its events; `moldau.<name>` are plain channels with one message an event.
+// `tracing:moldau.<name>:start|end|asyncStart|asyncEnd|error` trace an operation and share one mutable
+// context object. `moldau.<name>` channels publish one message per event.
 //
-// Must stay true: a context is built only when its channel `hasSubscribers`; nothing on the path of every record publishes unless someone listens.
+// Invariants: without subscribers, no context is built and nothing is published.
 
 import { channel, tracingChannel, type Channel, type TracingChannel } from 'node:diagnostics_channel';
 
-/** One request to a broker, from being written to its answer. */
+/** Traces one request, from the write to the response. */
 export interface RequestContext {
   readonly clientId: string;
-  /** Kafka's name: `Produce`. */
+  /** The API name, such as `Produce`. */
   readonly api: string;
   readonly version: number;
   readonly broker: number;
@@ -23,16 +22,16 @@ export interface RequestContext {
   error?: unknown;
 }
 
-/** One record given to `send`, until it is acknowledged. Headers may be added at `start` (trace context). */
+/** Traces one record, from `send()` to its acknowledgement. */
 export interface SendContext {
   readonly clientId: string;
   readonly topic: string;
   readonly key: Uint8Array | null;
-  /** Encoded size of key and value. */
+  /** Serialized size of the key and value, in bytes. */
   readonly bytes: number;
-  /** It has no value. */
+  /** Whether the value is null. */
   readonly tombstone: boolean;
-  /** Add to it at `start` to send more headers. */
+  /** A subscriber may append headers at `start`, for example the trace context. */
   readonly headers: { key: string; value: Uint8Array | null }[];
   readonly transactionalId: string | undefined;
   partition?: number;
@@ -40,7 +39,10 @@ export interface SendContext {
   error?: unknown;
 }
 
-/** One record handed to the application, until it says it is done (`run`, share groups), or asks for the next (`for await`). */
+/**
+ * Traces the processing of one record. It ends when the handler returns, the record is acknowledged or the
+ * loop requests the next record.
+ */
 export interface ProcessContext {
   readonly clientId: string;
   readonly group: string | undefined;
@@ -48,13 +50,13 @@ export interface ProcessContext {
   readonly partition: number;
   readonly offset: number;
   readonly key: unknown;
-  /** It has no value. */
+  /** Whether the value is null. */
   readonly tombstone: boolean;
   readonly headers: Iterable<readonly [string, Uint8Array | null]>;
   error?: unknown;
 }
 
-/** A commit of offsets. */
+/** Traces an offset commit. */
 export interface CommitContext {
   readonly clientId: string;
   readonly group: string;
@@ -66,7 +68,7 @@ export interface CommitContext {
   error?: unknown;
 }
 
-/** Records of one partition that a fetch brought. */
+/** Published for each partition that has records in a fetch response. */
 export interface FetchedMessage {
   readonly clientId: string;
   readonly group: string | undefined;
@@ -74,11 +76,11 @@ export interface FetchedMessage {
   readonly partition: number;
   readonly records: number;
   readonly bytes: number;
-  /** Members of share groups are not told. */
+  /** Undefined for share consumers. */
   readonly highWatermark: number | undefined;
 }
 
-/** The assignment of a group's member changed. */
+/** Published when a group member's assignment changes. */
 export interface RebalanceMessage {
   readonly clientId: string;
   readonly group: string;
@@ -89,24 +91,27 @@ export interface RebalanceMessage {
   readonly lost: readonly { readonly topic: string; readonly partition: number }[];
 }
 
-/** What `run` decided about a record whose processing failed or takes long. */
+/** Published when processing a record fails or is slow. */
 export interface ProcessingMessage {
   readonly clientId: string;
   readonly group: string | undefined;
-  /** `retry`: the handler is called again after `delay` ms; `skipped`, `dead-lettered`: counted as processed; `stalled`: still in the handler. */
+  /**
+   * `retry`: the handler is called again after `delay` ms. `skipped` and `dead-lettered`: the record counts
+   * as processed. `stopped`: the run fails. `stalled`: the handler is still running.
+   */
   readonly event: 'retry' | 'skipped' | 'dead-lettered' | 'stopped' | 'stalled';
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
   readonly key: unknown;
-  /** Calls of the handler so far; 0 when a serde refused the record. */
+  /** Number of handler calls so far. It is 0 if deserialization failed. */
   readonly attempts: number;
-  /** ms until the next call (`retry`), or since the call (`stalled`). */
+  /** For `retry`, the ms until the next call. For `stalled`, the ms since the call started. */
   readonly delay?: number;
   readonly error?: unknown;
 }
 
-/** A connection came or went. */
+/** Published when a connection opens, fails or closes. */
 export interface ConnectionMessage {
   readonly clientId: string;
   readonly event: 'connected' | 'failed' | 'closed';

@@ -1,52 +1,47 @@
-// What goes wrong in the client, as one class: what happened, where, and what to do about it.
-//
-// A code is Kafka's name of an error (`NOT_LEADER_OR_FOLLOWER`) or one of the client's own (`CLIENT_CODES`). Three flags say what a program
-// may do, and each follows from the code unless the place that throws knows better:
-//
-//   retriable   the same call may succeed later (the client has retried already, until its own time-out)
-//   fatal       the producer or consumer that threw is of no further use; close it (another one may work)
-//   abortable   the transaction can only be aborted; a new one may succeed
+// The client's error class. A `code` is either a Kafka error name, such as `NOT_LEADER_OR_FOLLOWER`, or one
+// of `CLIENT_CODES`. The flags `retriable`, `fatal` and `abortable` say how the application should react. A
+// retriable error has already been retried until the client's timeout.
 
 import { errorMessage, errorName, isRetriable } from '@moldau/protocol';
 
-/** Codes of errors that no broker sent. */
+/** Codes of errors that originate in the client. */
 export const CLIENT_CODES = {
-  /** The object was closed, or is being closed. */
+  /** The client, producer or consumer is closed or closing. */
   CLOSED: 'CLOSED',
   /** The caller's AbortSignal was aborted. `cause` is its reason. */
   ABORTED: 'ABORTED',
-  /** Not done in the time that was allowed. */
+  /** The operation did not complete within its timeout. */
   TIMED_OUT: 'TIMED_OUT',
-  /** No connection, or it broke before the answer. `cause` has the reason of the system. */
+  /** Connecting failed, or the connection closed before the response. `cause` is the system error. */
   CONNECTION_FAILED: 'CONNECTION_FAILED',
-  /** An argument or option cannot be used. */
+  /** An argument or option is invalid. */
   INVALID_ARGUMENT: 'INVALID_ARGUMENT',
-  /** A key or value could not be turned into bytes. */
+  /** A key or value could not be serialized. */
   SERIALIZATION_FAILED: 'SERIALIZATION_FAILED',
-  /** Bytes could not be turned into a key or value; the record is named by topic, partition and offset. */
+  /** A key or value could not be deserialized. `topic`, `partition` and `offset` identify the record. */
   DESERIALIZATION_FAILED: 'DESERIALIZATION_FAILED',
-  /** The broker sent what the protocol does not allow. */
+  /** The broker's response violates the protocol. */
   PROTOCOL_ERROR: 'PROTOCOL_ERROR',
-  /** The broker has none of the versions of an API that the call needs. */
+  /** The broker does not support the API version that the call requires. */
   UNSUPPORTED_BY_BROKER: 'UNSUPPORTED_BY_BROKER',
-  /** A call in a state that does not allow it, such as a second transaction while one is open. */
+  /** The call is not allowed in the current state, such as starting a second transaction. */
   INVALID_STATE: 'INVALID_STATE',
-  /** The buffer stayed full for longer than allowed. */
+  /** The producer's buffer stayed full for too long. */
   BUFFER_FULL: 'BUFFER_FULL',
-  /** A consumer that is to read from committed offsets only found none. */
+  /** The group has no committed offset and `from` is `error`. */
   NO_COMMITTED_OFFSET: 'NO_COMMITTED_OFFSET',
-  /** Records that were read are not in the log any more. */
+  /** Records that were already read have been truncated from the log. */
   LOG_TRUNCATED: 'LOG_TRUNCATED',
-  /** Reason of a signal: records that were handed out count no more, since their partition is read from elsewhere (a seek, a log that was cut, a topic made anew). */
+  /** An abort reason: delivered records were invalidated by a seek, log truncation or topic recreation. */
   POSITION_MOVED: 'POSITION_MOVED',
 } as const;
 
 export type ClientCode = keyof typeof CLIENT_CODES;
 
-/** What is known about a failure besides its code. */
+/** Optional details of a KafkaError. */
 export interface KafkaErrorDetails {
   readonly message?: string;
-  /** Kafka's number when a broker sent it. */
+  /** The numeric Kafka error code, if a broker returned the error. */
   readonly errorCode?: number;
   readonly retriable?: boolean;
   readonly fatal?: boolean;
@@ -55,19 +50,21 @@ export interface KafkaErrorDetails {
   readonly partition?: number | undefined;
   readonly offset?: number | undefined;
   readonly group?: string | undefined;
-  /** The broker asked, as `host:port` or its id. */
+  /** The broker's id or `host:port`. */
   readonly broker?: string | undefined;
-  /** What a person can do about it, as one sentence. */
+  /** A suggestion for fixing the error. */
   readonly hint?: string | undefined;
   readonly cause?: unknown;
 }
 
-/** Every error that the client throws on its own account. An application's own errors pass through it unchanged. */
+/**
+ * The class of all errors that the client throws. Errors from application callbacks are rethrown unchanged.
+ */
 export class KafkaError extends Error {
   override readonly name: string = 'KafkaError';
-  /** Kafka's name of the error, or a `ClientCode`. */
+  /** The Kafka error name, such as `NOT_LEADER_OR_FOLLOWER`, or a `ClientCode`. */
   readonly code: string;
-  /** Kafka's number; undefined for the client's own codes. */
+  /** The numeric Kafka error code, or undefined for a `ClientCode`. */
   readonly errorCode: number | undefined;
   readonly retriable: boolean;
   readonly fatal: boolean;
@@ -96,7 +93,7 @@ export class KafkaError extends Error {
   }
 }
 
-/** What a broker answered with, as an error. `message`: the broker's own words, when it sent any. */
+/** Creates the error for a broker's error code. `message` defaults to Kafka's standard text. */
 export function brokerError(
   errorCode: number,
   details: Omit<KafkaErrorDetails, 'errorCode' | 'message'> & { readonly message?: string | null } = {},
@@ -109,12 +106,12 @@ export function brokerError(
   });
 }
 
-/** An error of the client's own. */
+/** Creates an error with a client-side code. */
 export function clientError(code: ClientCode, message: string, details: KafkaErrorDetails = {}): KafkaError {
   return new KafkaError(code, { ...details, message });
 }
 
-/** The error of a call that its caller's signal ended. */
+/** Creates the ABORTED error for an operation that the caller's signal cancelled. */
 export function aborted(signal: AbortSignal, what: string): KafkaError {
   return clientError('ABORTED', `${what} was aborted by the caller's signal`, { cause: signal.reason });
 }

@@ -1,4 +1,4 @@
-// Records that fail for good: what is passed over is passed over in the transaction that has its dead letter.
+// Tests that a failed record's offset is committed in the same transaction as its dead letter.
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
@@ -11,7 +11,7 @@ import { ExactlyOnceBench, FakePartition } from '../testing/exactly-once-bench.t
 
 const ONE = { retry: { attempts: 1 } };
 
-/** A bench whose handler refuses these offsets. */
+/** Creates a fixture whose handler throws for these offsets. */
 function refusing(...offsets: readonly number[]): ExactlyOnceBench & { readonly calls: string[] } {
   const b = Object.assign(new ExactlyOnceBench(), { calls: [] as string[] });
   b.handler = (records) => {

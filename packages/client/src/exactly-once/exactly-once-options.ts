@@ -1,4 +1,4 @@
-// What `exactlyOnce` takes. All times are in ms.
+// Options of `exactlyOnce()`. Durations are in milliseconds.
 
 import type { Clock, Random } from '@moldau/runtime';
 
@@ -8,41 +8,52 @@ import type { DeadLetter } from '../consumer/run/dead-letter.ts';
 import type { RetryOptions } from '../consumer/run/retry-policy.ts';
 import type { Transaction, TransactionOptions } from '../producer/transaction/transaction.ts';
 
-/** What is read with: every consumer of a group is one. Nothing else may take its records meanwhile (no loop, no `run` beside this). */
+/**
+ * The part of a group consumer that `exactlyOnce()` uses. No loop or `run()` may read from it at the same
+ * time.
+ */
 export interface ExactlyOnceConsumer<R> {
   readonly source: RecordSource<R>;
   readonly groupMetadata: GroupMetadata | undefined;
 }
 
-/** What is written with: every transactional producer is one. */
+/** The part of a transactional producer that `exactlyOnce()` uses. */
 export interface ExactlyOnceProducer {
   transaction<T>(body: (tx: Transaction) => Promise<T> | T, options?: TransactionOptions): Promise<T>;
 }
 
 export interface ExactlyOnceOptions {
   readonly producer: ExactlyOnceProducer;
-  /** Records of a transaction, at most. Default: 1,000. */
+  /** Maximum number of input records per transaction. Default: 1,000. */
   readonly maxRecords?: number;
-  /** How long records are collected for a transaction, from the first one on. Default: 100. */
+  /** Maximum time in ms to collect records for a transaction, from its first record. Default: 100. */
   readonly maxWait?: number;
-  /** When the handler throws: the transaction is aborted and its records come again. Default: 3 attempts; then `otherwise` decides. */
+  /**
+   * If the handler throws, the transaction is aborted and its records are redelivered. Default: 3 attempts,
+   * after which `onFailure` applies.
+   */
   readonly retry?: RetryOptions;
   /**
-   * What becomes of records that fail in all attempts: those of the transaction are handed over once more, each in a transaction of its own, and what
-   * fails alone is sent to a dead-letter topic or skipped, in one transaction with its position. Records that a serde refused go the same way, without a
-   * call of the handler. `deadLetter` takes no `producer` here: the transaction's sends. Default: `stop`: it ends with the error.
+   * What to do when a batch fails all attempts. Default: `stop`, which throws the error.
+   *
+   * With `skip` or `deadLetter()`, each record is retried in its own transaction. A record that still fails,
+   * or cannot be deserialized, is skipped or dead-lettered atomically with its offset. Do not pass a
+   * `producer` to `deadLetter()`, because the transaction sends the dead letter.
    */
   readonly otherwise?: DeadLetter | 'skip' | 'stop';
-  /** Ends it: the transaction that is open is committed first. */
+  /** Stops the loop after committing the open transaction. */
   readonly signal?: AbortSignal;
 }
 
 export interface ExactlyOnceContext {
   readonly clock: Clock;
   readonly random: Random;
-  /** For diagnostics. */
+  /** Used in diagnostics events. */
   readonly clientId?: string;
 }
 
-/** The records of one transaction, in the order of each partition. Everything that is to be stored exactly once is sent with `tx`. */
+/**
+ * Processes the records of one transaction, which are in order within each partition. Send all output through
+ * `tx`.
+ */
 export type ExactlyOnceHandler<R> = (records: readonly R[], tx: Transaction) => unknown;

@@ -1,16 +1,21 @@
-// Consume, transform, produce, each input record exactly once: what was read, what was sent and the new positions are one transaction.
+// The exactly-once consume-transform-produce loop. The output records and the input offsets are committed in
+// one transaction.
 //
-//   take some ──> transaction( handler(records, tx), tx.sendOffsets(positions) ) ── committed ──> take some
-//                     │
-//                     ├ aborted ──> every partition is read again from its first record ──> back-off, again
-//                     └ attempts used up ──> record by record, a transaction each ── fails alone ──> transaction( dead letter, position )
+//   poll ──> transaction( handler(records, tx), tx.sendOffsets(offsets) ) ── committed ──> poll
+//                 │
+//                 ├ aborted ──> rewind all partitions ──> back off and retry
+//                 └ attempts exhausted ──> one transaction per record ── fails ──> transaction( dead letter,
+//                 offset )
 //
-// A partition that is to be given up is given up only when the transaction that has records of it is over: committed, or aborted when time runs out.
-// A member that was thrown out of its group is refused by the group's coordinator (KIP-447), so what it did is aborted and belongs to nobody.
+// A revocation waits until the transaction with that partition's records has committed, or aborts it at the
+// deadline. The coordinator rejects the offsets of a fenced member (KIP-447), so its transaction aborts.
 //
-// Must stay true: positions of records are committed by transactions alone (the consumer's own commits are off meanwhile; while none comes, it commits that it passed
-// over markers and aborted records, so that the group's lag is 0); behind an abort nothing of the
-// aborted records is passed over; no record is in two transactions of which both commit; a dead letter is in the transaction that passes its record.
+// Invariants:
+// - Record offsets are committed only by transactions. Auto-commit is suspended. While idle, the loop commits
+//   past markers and aborted records so that the lag reaches 0.
+// - After an abort, every record of that transaction is redelivered.
+// - No record is in two committed transactions.
+// - A dead letter is in the same transaction as its record's offset.
 
 import { pause } from '../cluster/pause.ts';
 import { processing } from '../consumer/processing-flow.ts';
@@ -38,8 +43,10 @@ export type {
 } from './exactly-once-options.ts';
 
 /**
- * Runs until `options.signal`, the end of the consumer, or an error that stays.
- * @throws the handler's own error after the last attempt, with `otherwise: 'stop'`; KafkaError when the producer or the consumer cannot go on (PRODUCER_FENCED)
+ * Runs until `options.signal` is aborted, the consumer closes or a permanent error occurs.
+ *
+ * @throws the handler's error after its last attempt with `onFailure: 'stop'`, or a fatal KafkaError such as
+ *   PRODUCER_FENCED
  */
 export async function exactlyOnce<R extends ConsumerRecord>(
   consumer: ExactlyOnceConsumer<R>,
@@ -52,11 +59,14 @@ export async function exactlyOnce<R extends ConsumerRecord>(
 
 const DEFAULT_MAX_RECORDS = 1_000;
 const DEFAULT_MAX_WAIT = 100;
-/** ms without records after which it is committed what the consumer has passed over. */
+/** Idle time after which skipped markers and aborted records are committed. */
 const IDLE = 1_000;
-/** Passing trouble of the cluster is waited out, however long it takes. */
+/** Transient cluster errors are retried indefinitely. */
 const TROUBLE: RetryOptions = { attempts: Number.POSITIVE_INFINITY, backoff: { initial: 100, max: 5_000 } };
-/** The group moved on: its member joins again by itself, and the records go to whoever has the partitions then. */
+/**
+ * Errors caused by a rebalance. The member rejoins automatically, and the records go to the partitions' new
+ * owners.
+ */
 const OUT_OF_GROUP: ReadonlySet<string> = new Set([
   'ILLEGAL_GENERATION',
   'UNKNOWN_MEMBER_ID',
@@ -66,14 +76,14 @@ const OUT_OF_GROUP: ReadonlySet<string> = new Set([
   'FENCED_MEMBER_EPOCH',
 ]);
 
-/** A transaction that was not committed. */
+/** Describes why a transaction did not commit. */
 interface Failure {
   readonly error: unknown;
-  /** The handler, with these records; else the group, the cluster, or the producer. */
+  /** Whether the handler caused it, rather than the group, cluster or producer. */
   readonly ofHandler: boolean;
 }
 
-/** A record that its serde refused. */
+/** A record that failed deserialization. */
 interface Undecodable {
   readonly skipped: SkippedRecord;
   readonly error: KafkaError;
@@ -90,13 +100,13 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
   readonly #stop: AbortSignal | undefined;
   readonly #maxRecords: number;
   #batch: OpenBatch<R> | undefined;
-  /** Ends the collecting of records. */
+  /** Stops collecting records for the current batch. */
   #collecting: AbortController | undefined;
-  /** The open transaction: aborted when a partition in it cannot wait. */
+  /** Aborts the open transaction when one of its partitions is lost or its revocation times out. */
   #cut: AbortController | undefined;
-  /** Resolves when the batch at hand is over, from its first record on. */
+  /** Resolves when the current batch has ended. */
   #over: Promise<void> = Promise.resolve();
-  /** Calls of the handler that failed, of passing trouble, and of other failures: each since the last commit. */
+  /** Counts of handler failures, transient errors and other failures since the last commit. */
   #attempts = 0;
   #troubles = 0;
   #failures = 0;
@@ -136,7 +146,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     }
   }
 
-  /** What is processed next. undefined: the end. */
+  /** Returns the next input, or undefined when the loop should end. */
   async #next(): Promise<TakenRecords<R> | Undecodable | undefined> {
     for (;;) {
       try {
@@ -150,19 +160,22 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     }
   }
 
-  /** The next records, however long they take. No transaction is open meanwhile. */
+  /** Waits for the first records of a batch. No transaction is open meanwhile. */
   async #first(): Promise<TakenRecords<R> | undefined> {
     for (;;) {
       const idle = new AbortController();
       const timer = this.#context.clock.setTimer(IDLE, () => idle.abort());
       const taken = await this.#take(this.#maxRecords, idle.signal).finally(() => timer.cancel());
       if (taken !== undefined || !idle.signal.aborted || this.#stop?.aborted === true) return taken;
-      // One that fails is tried again: the next records' transaction does not depend on it.
+      // A failure is harmless. The commit is repeated on the next idle timeout.
       await this.#consumer.source.commit(this.#stop).catch(() => {});
     }
   }
 
-  /** One batch, from its first record on: in one transaction, or, if it fails for good, in several. What is not committed behind it is read again. */
+  /**
+   * Processes one batch, in one transaction or, after repeated failures, in several. Uncommitted records are
+   * rewound.
+   */
   async #process(first: TakenRecords<R> | Undecodable): Promise<Failure | undefined> {
     const batch = new OpenBatch<R>(this.#consumer.source);
     const over = Promise.withResolvers<void>();
@@ -209,7 +222,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     return this.#settle(this.#failed(first, error), batch.whole);
   }
 
-  /** The records each alone: only those which fail alone are settled. */
+  /** Processes each record in its own transaction. Only records that still fail go to `onFailure`. */
   async #oneByOne(batch: OpenBatch<R>): Promise<Failure | undefined> {
     for (const record of batch.records) {
       if (batch.ends) return undefined;
@@ -228,7 +241,11 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     return new FailedRecord(this.#consumer.source.raw(record), error, this.#attempts);
   }
 
-  /** Passes over a record: its dead letter and its position are one transaction. @throws KafkaError when the dead letter can never be sent */
+  /**
+   * Commits a failed record's offset together with its dead letter, if any.
+   *
+   * @throws KafkaError if the dead letter fails permanently
+   */
   async #settle(failed: FailedRecord, positions: readonly SharePosition[]): Promise<Failure | undefined> {
     const letter = this.#lastWord.letterFor(failed);
     const failure = await this.#transaction(async (tx) => {
@@ -240,7 +257,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     return failure;
   }
 
-  /** Nothing, or that it was not committed. */
+  /** Runs one transaction. Returns undefined if it committed. */
   async #transaction(
     work: (tx: Transaction) => Promise<void>,
     positions: readonly SharePosition[],
@@ -260,7 +277,8 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
       }
     };
     try {
-      // Retries of the producer would send records whose partitions may be gone: the next batch is collected anew instead.
+      // Disable the producer's own retries, because the partitions may be gone. The batch is collected again
+      // instead.
       await producer.transaction(body, { signal: this.#cut.signal, retries: 0 });
     } catch (error) {
       const final = error instanceof KafkaError && (error.fatal || error.code === 'CLOSED');
@@ -277,7 +295,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     await processing([this.#consumer.source, this.#context], async () => this.#handler(records, tx));
   }
 
-  /** What follows the first records within `maxWait`. */
+  /** Adds records to the batch until it is full or `maxWait` has passed. */
   async #collect(batch: OpenBatch<R>): Promise<void> {
     const late = new AbortController();
     const timer = this.#context.clock.setTimer(this.#options.maxWait ?? DEFAULT_MAX_WAIT, () => late.abort());
@@ -294,7 +312,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
         batch.add(more);
       }
     } catch {
-      // The next take meets it again, when the records before it are safe.
+      // The next poll throws the error again, after the earlier records are committed.
     } finally {
       timer.cancel();
       this.#collecting = undefined;
@@ -311,7 +329,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     }
   }
 
-  /** A partition of the transaction is another's already, or read from elsewhere. */
+  /** Aborts the transaction when one of its partitions is lost or its position changes. */
   readonly #lost = (): void =>
     this.#cut?.abort(new Error('a partition of the transaction was lost, or its position was moved'));
 
@@ -327,7 +345,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     deadline.removeEventListener('abort', cut);
   }
 
-  /** Trouble of the cluster or the group, which goes by; not of the handler. */
+  /** Whether this is a transient cluster or group error rather than a handler failure. */
   #passes(error: unknown): boolean {
     if (!(error instanceof KafkaError)) return false;
     return (
@@ -339,7 +357,11 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     );
   }
 
-  /** Whether and when the records are tried again. @throws `error` when they are not */
+  /**
+   * Waits before the next attempt.
+   *
+   * @throws `error` if there should be no further attempt
+   */
   async #again({ error, ofHandler }: Failure): Promise<void> {
     if (this.#stop?.aborted === true) return;
     if (error instanceof KafkaError && (error.fatal || error.code === 'CLOSED')) throw error;
@@ -347,7 +369,7 @@ class ExactlyOnceLoop<R extends ConsumerRecord> {
     if (this.#passes(error)) delay = this.#trouble.wait(++this.#troubles);
     else delay = this.#policy.delay(error, ofHandler ? this.#attempts : ++this.#failures);
     if (delay === undefined) throw error;
-    // The loop sees that it was stopped.
+    // If the wait is aborted, the loop sees the stop signal.
     await pause(this.#context, delay, this.#stop, 'exactlyOnce').catch(() => {});
   }
 }

@@ -1,4 +1,4 @@
-// What becomes of a record that failed for good: a dead letter or nothing, in the transaction with its position; or the end.
+// Applies the `onFailure` policy of `exactlyOnce()`.
 
 import { deadLetterRecord, type DeadLetter } from '../consumer/run/dead-letter.ts';
 import type { RawRecord } from '../consumer/record-source.ts';
@@ -7,11 +7,11 @@ import { clientError, KafkaError } from '../errors/kafka-error.ts';
 import type { ConsumerRecord, RecordToSend } from '../record.ts';
 import type { ExactlyOnceConsumer, ExactlyOnceContext } from './exactly-once-options.ts';
 
-/** A record that failed in all attempts, or that its serde refused. */
+/** A record that failed all attempts or could not be deserialized. */
 export class FailedRecord {
   readonly raw: RawRecord;
   readonly error: unknown;
-  /** Calls of the handler; 0 when a serde refused the record. */
+  /** Number of handler calls. It is 0 if deserialization failed. */
   readonly attempts: number;
 
   constructor(raw: RawRecord, error: unknown, attempts: number) {
@@ -31,7 +31,7 @@ export class LastWord {
   readonly #consumer: Pick<ExactlyOnceConsumer<ConsumerRecord>, 'groupMetadata'>;
   readonly #context: ExactlyOnceContext;
 
-  /** @throws KafkaError INVALID_ARGUMENT */
+  /** @throws KafkaError INVALID_ARGUMENT if the dead-letter policy has its own producer */
   constructor(
     otherwise: DeadLetter | 'skip' | 'stop',
     consumer: Pick<ExactlyOnceConsumer<ConsumerRecord>, 'groupMetadata'>,
@@ -47,12 +47,12 @@ export class LastWord {
     this.#context = context;
   }
 
-  /** Nothing is passed over: it ends with the error. */
+  /** Whether the policy is `stop`. */
   get stops(): boolean {
     return this.#otherwise === 'stop';
   }
 
-  /** undefined: none is sent. */
+  /** Builds the record's dead letter, or returns undefined if the policy sends none. */
   letterFor({ raw, error, attempts }: FailedRecord): LetterToSend | undefined {
     const letter = this.#otherwise;
     if (typeof letter === 'string') return undefined;
@@ -65,7 +65,7 @@ export class LastWord {
     this.tell(this.#otherwise === 'skip' ? 'skipped' : 'dead-lettered', raw, attempts, error);
   }
 
-  /** Publishes on `moldau.processing`. */
+  /** Publishes an event on the `moldau.processing` channel. */
   // oxlint-disable-next-line eslint/max-params -- one message
   tell(
     event: ProcessingMessage['event'],

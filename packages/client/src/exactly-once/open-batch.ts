@@ -1,14 +1,14 @@
-// The records at hand, and which part of each partition they are.
+// The records of the current batch, with their offset range in each partition.
 //
-//   partition   first ──committed──> ... ──> next        read again from `first` when the transaction that has the rest of it is aborted
-//
-// Must stay true: `first` moves only behind a commit; a partition that was taken away, wanted back, or read from elsewhere is not rewound.
+// Invariants:
+// - A range's `first` offset advances only after a commit. An abort rewinds to it.
+// - A partition that is lost, being revoked or repositioned is not rewound.
 
 import type { OwnedPartition, RecordSource, TakenRecords } from '../consumer/record-source.ts';
 import type { OffsetInTransaction } from '../producer/transaction/transaction.ts';
 import type { ConsumerRecord, TopicPartition } from '../record.ts';
 
-/** What of one partition is at hand. */
+/** The uncommitted offset range of one partition in the batch. */
 export interface Share {
   readonly partition: OwnedPartition;
   first: number;
@@ -16,7 +16,7 @@ export interface Share {
   leaderEpoch: number;
 }
 
-/** Up to where a transaction has processed a share. */
+/** The offset up to which a transaction processes a range. */
 export interface SharePosition {
   readonly share: Share;
   readonly next: number;
@@ -39,7 +39,7 @@ export class OpenBatch<R extends ConsumerRecord> {
     this.reach(partition, records[0]?.offset ?? nextOffset, nextOffset, records.at(-1)?.leaderEpoch ?? -1);
   }
 
-  /** What was taken of the partition goes from `first` to `next`. */
+  /** Extends the partition's range to `next`, creating it from `first` if necessary. */
   reach(partition: OwnedPartition, first: number, next: number, leaderEpoch: number): Share {
     const known = this.#shares.find((share) => share.partition === partition);
     if (known === undefined) {
@@ -56,12 +56,12 @@ export class OpenBatch<R extends ConsumerRecord> {
     return this.#shares.map(({ partition }) => partition);
   }
 
-  /** All that is at hand has been processed. */
+  /** The positions after the whole batch. */
   get whole(): readonly SharePosition[] {
     return this.#shares.map((share) => ({ share, next: share.next, leaderEpoch: share.leaderEpoch }));
   }
 
-  /** The record has been processed, and all before it of its partition. */
+  /** Returns the position after this record. */
   behind(record: R): readonly SharePosition[] {
     const share = this.#shares.find(({ partition }) => isOf(record, partition));
     if (share === undefined) return [];
@@ -69,17 +69,17 @@ export class OpenBatch<R extends ConsumerRecord> {
     return [{ share, next: isLast ? share.next : record.offset + 1, leaderEpoch: record.leaderEpoch }];
   }
 
-  /** Whether something of these partitions is at hand, of an earlier position of theirs too. */
+  /** Whether the batch has records of these partitions, including from an earlier position. */
   has(partitions: readonly OwnedPartition[]): boolean {
     return this.#shares.some(({ partition }) => partitions.some((other) => isOf(other, partition)));
   }
 
-  /** These are wanted back. */
+  /** Marks partitions as being revoked. */
   revoke(partitions: readonly OwnedPartition[]): void {
     this.#revoked.push(...partitions);
   }
 
-  /** Some partition at hand is wanted back, or gone already: nothing more is to be begun. */
+  /** Whether a partition of the batch is being revoked or is lost. No further transaction should start. */
   get ends(): boolean {
     return this.has(this.#revoked) || this.#shares.some(({ partition }) => partition.signal.aborted);
   }
@@ -91,7 +91,7 @@ export class OpenBatch<R extends ConsumerRecord> {
     }
   }
 
-  /** What was not committed is read again. */
+  /** Rewinds each partition to its first uncommitted record. */
   rewind(): void {
     for (const { partition, first, next } of this.#shares) {
       if (first >= next || partition.signal.aborted) continue;

@@ -1,10 +1,9 @@
-// Where records become batches: each record is written at the end of the open batch of its partition, or of a new one, if there is memory.
+// Appends records to per-partition batches, like `RecordAccumulator` in the Java client.
+// - If the partition's open batch has space, the record is appended to it.
+// - Otherwise that batch becomes sendable, and a new one is allocated at about the size of the previous ones.
+// - If no memory is available, the record is not appended and the caller must wait.
 //
-//   record ──partition──> open batch has room ──> written
-//                         no room ──> that batch is full and may go; a new one, beginning with about as many bytes as the last ones of the partition needed
-//                         no memory ──> not taken: the caller waits in line (admission.ts)
-//
-// Must stay true: no record is taken in part; batches of a partition are filled one after the other.
+// Invariants: a record is appended completely or not at all. A partition's batches are filled in order.
 
 import { RECORD_BATCH_OVERHEAD, type RecordHeader } from '@moldau/protocol/records/index.ts';
 import type { Clock } from '@moldau/runtime';
@@ -19,16 +18,16 @@ import type { ProducerSettings } from './producer-options.ts';
 import type { ProducerTopic } from './producer-topic.ts';
 import type { Sender } from './sender/sender.ts';
 
-/** A record ready to be written. One object is used for all: nothing keeps it. */
+/** A serialized record. One instance is reused for all records, so it must not be retained. */
 export interface RecordInBytes {
-  /** As given, for a partitioner function. */
+  /** The original key and value, for a custom partitioner. */
   key: unknown;
   value: unknown;
   keyBytes: Uint8Array | null;
   valueBytes: Uint8Array | null;
   headers: RecordHeader[] | undefined;
   timestamp: number;
-  /** -1: to be chosen. */
+  /** The partition, or -1 to let the partitioner choose. */
   partition: number;
 }
 
@@ -48,7 +47,9 @@ export class Accumulator {
   }
 
   /**
-   * Takes a record for a topic whose partitions are known. Returns the batch that it was written to, last; undefined when there is no memory.
+   * Appends a record to a topic whose partitions are known. Returns its batch, or undefined if no memory is
+   * available.
+   *
    * @throws KafkaError RECORD_TOO_LARGE, INVALID_ARGUMENT
    */
   append(topic: ProducerTopic, record: RecordInBytes): ProducerBatch | undefined {
@@ -70,7 +71,7 @@ export class Accumulator {
       if (sticky) {
         topic.sticky.leave();
         queue = topic.queues[this.#choose(topic, record)]!;
-        // The other partition may have a batch that is open since it was the sticky one before.
+        // The new sticky partition may still have an open batch from earlier.
         if (queue.open !== undefined) return this.append(topic, record);
       }
     }
@@ -84,7 +85,7 @@ export class Accumulator {
     return topic.choose(this.#partitioner, key, keyBytes, value, valueBytes);
   }
 
-  /** Moves an open batch to a larger buffer for `record`, and writes it. */
+  /** Moves the open batch to a larger buffer and appends the record. */
   #grow(queue: PartitionQueue, batch: ProducerBatch, record: RecordInBytes): boolean {
     const { timestamp, keyBytes, valueBytes, headers } = record;
     const needed = batch.records.end + recordBound(keyBytes, valueBytes, headers);
@@ -100,8 +101,8 @@ export class Accumulator {
     const needed = RECORD_BATCH_OVERHEAD + recordBound(keyBytes, valueBytes, headers);
     this.#checkSize(queue, needed);
     const usual = Math.min(queue.usualSize, this.#settings.batchSize, queue.batchLimit);
-    // A small buffer in place of the usual one would make small batches, ever more of them, for as long as memory is short: only a partition that
-    // has nothing on its way takes it.
+    // Only an idle partition may fall back to a small buffer. Otherwise memory pressure would produce more
+    // and more tiny batches.
     const bytes =
       this.#memory.take(Math.max(needed, usual)) ?? (queue.idle ? this.#memory.take(needed) : undefined);
     if (bytes === undefined) return undefined;

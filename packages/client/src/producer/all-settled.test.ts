@@ -10,12 +10,12 @@ function batch(): ProducerBatch {
   return new ProducerBatch('t', 0, new Uint8Array(100), 0, 1000);
 }
 
-/** A record in line, as far as it matters here. */
+/** A stub of a queued record. */
 function waiting(over = false): Waiting {
   return { over, watchers: [] } as unknown as Waiting;
 }
 
-/** A sender with these batches; counts who makes batches go at once. */
+/** A sender stub with the given batches that counts pending flushes. */
 class FlushedSender {
   flushing = 0;
   readonly batches: ProducerBatch[];

@@ -1,12 +1,18 @@
-// What `flush` and `close` wait for: every record that was sent before has been told what became of it, wherever it is: in line, in a batch, on its way.
+// Implements the wait of `flush()` and `close()`.
 //
-// Must stay true: records that are sent meanwhile are not waited for; while somebody waits, batches go although they are not full.
+// Invariants: records sent after the call are not waited for. While a flush is pending, batches are sent even
+// if they are not full.
 
 import type { KafkaError } from '../errors/kafka-error.ts';
 import type { Sender } from './sender/sender.ts';
 import type { Waiting } from './waiting-line.ts';
 
-/** `waiting`: all records that are in no batch yet. @throws the first failure, when nothing is left */
+/**
+ * Waits until every record sent so far is acknowledged or has failed.
+ *
+ * @param waiting the records that are not yet in a batch
+ * @throws the first failure, after all records have completed
+ */
 export function allSettled(
   sender: Pick<Sender, 'beginFlush' | 'endFlush' | 'pending'>,
   waiting: Iterable<Waiting>,

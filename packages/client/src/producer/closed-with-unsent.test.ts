@@ -1,4 +1,5 @@
-// A producer that is closed, or gives records up, while its brokers are away: what is told of them is true, and stays true.
+// Tests that a producer reports accurately whether records may have been stored when it closes or times out
+// during a broker outage.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -20,7 +21,7 @@ interface Story {
   readonly partition: ScriptedPartition;
 }
 
-/** Broker 1 is the one that the client begins with; the topic's only partition is with broker 2. */
+/** Runs a test in which broker 1 is the bootstrap broker and broker 2 leads the only partition. */
 function story(name: string, tell: (story: Story) => Promise<void>): void {
   void it(name, () =>
     inEachWorld(async (world) => {
@@ -48,7 +49,7 @@ void describe('a producer that is closed while its broker does not answer', () =
       const kafka = new Kafka(client);
       const sent = failure(kafka.producer().send('t', { value: 'a' }));
       const signal = AbortSignal.abort();
-      // Nobody hears of what the signal ends.
+      // A close that is triggered by the signal has no caller to receive its error.
       kafka.closeWith(signal);
       assert.ok((await failure(kafka.close())) instanceof UnacknowledgedRecords);
       await kafka.close();
@@ -100,7 +101,7 @@ void describe('a producer that is closed while its broker does not answer', () =
 });
 
 void describe('a record that is said not to be stored', () => {
-  /** Broker 2 takes a while to greet: requests wait for the connection meanwhile. */
+  /** Delays broker 2's ApiVersions response, so that requests wait for the connection. */
   const slow = ({ cluster, world }: Story): void => {
     const broker = cluster.broker(2);
     broker.on({ request: apiVersionsRequest, response: apiVersionsResponse }, (_, __, reply) => {

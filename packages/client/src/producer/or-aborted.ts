@@ -1,11 +1,13 @@
-// A promise that somebody stops waiting for when his signal is aborted. What it stands for goes on: records that were sent may be stored all the same.
-//
-// Must stay true: nothing is kept of the signal once the promise is settled.
+// Stops waiting for a promise when a signal is aborted. The operation continues, so its records may still be
+// stored.
 
 import { withoutHint } from '../connection/connect-error.ts';
 import { aborted, clientError, KafkaError } from '../errors/kafka-error.ts';
 
-/** As `promise`, or ABORTED of `what` once `signal` is aborted. */
+/**
+ * Settles like `promise`, or rejects with ABORTED when `signal` is aborted. The abort listener is removed
+ * afterwards.
+ */
 export function orAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined, what: string): Promise<T> {
   if (signal === undefined) return promise;
   return new Promise((resolve, reject) => {
@@ -23,7 +25,10 @@ export function orAborted<T>(promise: Promise<T>, signal: AbortSignal | undefine
   });
 }
 
-/** A signal is often a time limit: whose wait it has ended wants to know what was in the way. Other errors say that themselves. */
+/**
+ * Adds the connection error to an ABORTED error. The signal is often a timeout, and the caller needs the
+ * cause.
+ */
 export function withObstacle(error: unknown, unreachable: KafkaError | undefined): unknown {
   if (unreachable === undefined || !(error instanceof KafkaError) || error.code !== 'ABORTED') return error;
   const message = `${withoutHint(error)}; the last try failed with ${withoutHint(unreachable)}`;

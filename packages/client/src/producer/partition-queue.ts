@@ -1,20 +1,25 @@
-// The batches of one partition, in the order of their records, and the state of their sequence numbers.
+// The batches of one partition in send order, with their sequence numbers.
 //
-//   open ─> waiting ──number──> unacked: in flight ──answer──> gone
-//           (no number)           │  ^
-//                           retry └──┘  only the first of them is sent again, alone, until all that were in flight have been heard of
+//   open ─> waiting ──assign sequence──> unacked: in flight ──response──> done
+//           (no sequence)                    │  ^
+//                                      retry └──┘  one at a time, oldest first
 //
-//   going on     a new batch takes the next number as long as no batch waits for its retry
-//   passed over  a broker that crashed may have forgotten that it has the first ones: it refuses their numbers, and those behind them go first to show it
-//   unresolved   a numbered batch was given up and the broker may have it or not: no new batch is numbered until a later one was acknowledged
-//                (the broker has it) or refused as out of order (it has not)
-//   restarting   numbers cannot go on from some batch on. Those before it come to their end under their numbers; then, once nothing is in flight, the rest
-//                is numbered from 0 under the identity's new epoch
+// - normal: a new batch gets the next sequence unless an earlier batch awaits a retry.
+// - probing: after a crash, a broker may reject the sequence of a batch that it has stored. Later batches are
+//   sent first to find out.
+// - unresolved: a batch failed and may or may not be stored. No new batch is sequenced until a later one is
+//   acknowledged (it was stored) or rejected as out of order (it was not).
+// - restarting: the sequence is broken from some batch onward. Earlier batches finish under their old
+//   sequences. Once nothing is in flight, the rest restart from 0 under a new epoch.
 //
-// Must stay true: numbers follow the order of records, without gaps; a number that the broker may have seen is never given to other records; batches of
-// two epochs are never in flight together. The first batch of a producer id goes alone: a partition that does not know the id takes any number, so that with
-// the first refused for a moment (a leader that is just beginning) the second would be stored before it. From the first unacknowledged batch on at most
-// MAX_NUMBERED are numbered, acknowledged or not: a broker remembers that many, and could not tell a repetition of an older one from a gap.
+// Invariants:
+// - Sequences follow record order without gaps.
+// - A sequence that the broker may have seen is never reused for other records.
+// - Batches of two epochs are never in flight together.
+// - The first batch of a producer id is sent alone. A broker accepts any sequence from an unknown id, so a
+//   second batch could overtake a first that failed transiently.
+// - At most MAX_SEQUENCED_BATCHES are sequenced from the first unacknowledged batch onward. The broker cannot
+//   detect older duplicates.
 
 import assert from 'node:assert';
 
@@ -23,26 +28,29 @@ import { addToSequence, NO_PRODUCER_ID, NO_SEQUENCE } from '@moldau/protocol/rec
 import type { ProducerBatch } from './batch/producer-batch.ts';
 import type { IdAndEpoch, ProducerIdentity } from './producer-identity.ts';
 
-/** As many batches as a broker remembers for each producer and partition. */
+/** The number of batches per producer and partition that a broker remembers for deduplication. */
 export const MAX_NUMBERED = 5;
 
-/** How a partition answers when it is asked for a batch to send. */
+/** The result of `pick()`. */
 export type Pick =
-  /** This batch, now. */
+  /** This batch can be sent now. */
   | { readonly batch: ProducerBatch }
-  /** None before this time (`monotonic`); Infinity: something else has to happen first. */
+  /** Nothing can be sent before this monotonic time. Infinity means that an event must occur first. */
   | { readonly after: number };
 
-/** What the sender knows when it asks. */
+/** The sender's state at the time of `pick()`. */
 export interface PickConditions {
   readonly now: number;
-  /** Batches that are not full go as well: nothing is in flight for this broker, memory is short, somebody flushes. */
+  /**
+   * Whether to skip lingering, because the broker has nothing in flight, memory is short or a flush is
+   * pending.
+   */
   readonly eager: boolean;
-  /** ms */
+  /** The linger time, in ms. */
   readonly linger: number;
 }
 
-/** The place that no batch has. */
+/** An ordinal that no batch has. */
 const NOWHERE = -1;
 
 const NOTHING: Pick = { after: Infinity };
@@ -52,31 +60,31 @@ export class PartitionQueue {
   readonly partition: number;
   leader = -1;
   leaderEpoch = -1;
-  /** Not numbered, oldest first; only the last may be open. */
+  /** Batches without a sequence, oldest first. Only the last may be open. */
   readonly waiting: ProducerBatch[] = [];
-  /** Numbered, by number: in flight or waiting for their retry. */
+  /** Batches with a sequence, in sequence order. They are in flight or await a retry. */
   readonly unacked: ProducerBatch[] = [];
   inFlight = 0;
-  /** Bytes that batches have needed lately, before compression: what the next one begins with. */
+  /** Uncompressed size of recent batches, used as the initial size of the next one. */
   usualSize = 0;
-  /** Bytes of a batch, at most, where the topic took less than the producer’s batchSize. */
+  /** Maximum batch size, if the topic has rejected batches of `batchSize`. */
   batchLimit = Infinity;
-  /** Failures in a row, for the back-off. */
+  /** Consecutive failures, for the backoff. */
   failures = 0;
   #retryAt = 0;
   #producer: IdAndEpoch | undefined;
-  /** The producer id that the partition is known to know. */
+  /** The producer id under which the partition has acknowledged a batch. */
   #knownId = NO_PRODUCER_ID;
   #nextSequence = 0;
-  /** How many batches were numbered. */
+  /** The ordinal of the next batch that gets a sequence. */
   #nextPlace = 0;
-  /** The place of the last batch that was given up and may be stored; NOWHERE for none. */
+  /** Ordinal of the last failed batch that may have been stored, or NONE. */
   #unresolvedAt = NOWHERE;
-  /** Batches from this place on get new numbers; NOWHERE for none. */
+  /** Ordinal from which batches get new sequences, or NONE. */
   #restartAt = NOWHERE;
-  /** The place of the last batch that was acknowledged since numbers began; NOWHERE for none. */
+  /** Ordinal of the last batch acknowledged since the sequence started, or NONE. */
   #lastAcknowledged = NOWHERE;
-  /** The place of the last batch that the partition refused by its number, though it may have it; NOWHERE for none. */
+  /** Ordinal of the last batch whose sequence was rejected although it may be stored, or NONE. */
   #passedOver = NOWHERE;
 
   constructor(topic: string, partition: number) {
@@ -84,7 +92,7 @@ export class PartitionQueue {
     this.partition = partition;
   }
 
-  /** Where the next record goes; undefined when a new batch is needed. */
+  /** The batch that accepts new records, or undefined if a new one is needed. */
   get open(): ProducerBatch | undefined {
     const { waiting } = this;
     const last = waiting.length === 0 ? undefined : waiting[waiting.length - 1];
@@ -95,7 +103,10 @@ export class PartitionQueue {
     return this.waiting.length === 0 && this.unacked.length === 0;
   }
 
-  /** Brokers know numbers of this queue, and would take those of another for the partition for repetitions: it must not be forgotten. */
+  /**
+   * Whether the queue has sequence state. It must then be kept, because a new queue would restart at 0 and
+   * look like duplicates.
+   */
   get counts(): boolean {
     return this.#producer !== undefined && this.#producer.producerId !== NO_PRODUCER_ID;
   }
@@ -105,14 +116,17 @@ export class PartitionQueue {
     return this.#unresolvedAt === NOWHERE ? 'going on' : 'unresolved';
   }
 
-  /** The batch that may be sent now. It may still have to be closed, compressed and numbered: `take` does the last. */
+  /**
+   * Returns the batch that may be sent now. It may still need to be closed, compressed and sequenced by
+   * `markInFlight()`.
+   */
   pick(conditions: PickConditions): Pick {
     const first = this.unacked[0];
     const restarting = this.#restartAt !== NOWHERE;
     if (restarting && this.inFlight > 0 && (first === undefined || this.#restarts(first))) return NOTHING;
     if (this.#retryAt > conditions.now) return { after: this.#retryAt };
     if (first !== undefined && this.inFlight < this.unacked.length) {
-      // Some wait for a retry: one of them goes, if it is not under way; the others wait for its answer.
+      // Retries are pending. Send one at a time.
       const turn = this.#turn!;
       return turn.inFlight ? NOTHING : { batch: turn };
     }
@@ -129,7 +143,10 @@ export class PartitionQueue {
     return due > conditions.now ? { after: due } : { batch: next };
   }
 
-  /** Numbers `batch`, which `pick` gave, and counts it as in flight. False: its epoch has to wait for what is unacked under another one. */
+  /**
+   * Assigns a sequence to the picked batch and marks it as in flight. Returns false if batches of an earlier
+   * epoch must finish first.
+   */
   take(batch: ProducerBatch, identity: ProducerIdentity): boolean {
     const current = identity.current;
     if (this.#restartAt !== NOWHERE && (!batch.numbered || this.#restarts(batch))) {
@@ -157,14 +174,17 @@ export class PartitionQueue {
     return true;
   }
 
-  /** The request with the batch is over, however. */
+  /** Marks the batch as no longer in flight, whatever the outcome. */
   landed(batch: ProducerBatch): void {
     assert(batch.inFlight);
     batch.inFlight = false;
     this.inFlight--;
   }
 
-  /** The broker has the batch. `broken`: numbers cannot go on all the same, since one behind it was given up before. */
+  /**
+   * Removes an acknowledged batch. Returns `broken` if a later batch has already failed, so that the sequence
+   * cannot continue.
+   */
   acknowledged(batch: ProducerBatch): 'continues' | 'broken' {
     this.#remove(batch);
     this.failures = 0;
@@ -177,41 +197,44 @@ export class PartitionQueue {
     return 'continues';
   }
 
-  /** Whether the broker has taken a number behind those of `batch`: then it has `batch`. */
+  /** Whether a later batch has been acknowledged, which proves that `batch` is stored. */
   hasLater(batch: ProducerBatch): boolean {
     return batch.place < this.#lastAcknowledged && !this.#restarts(batch);
   }
 
-  /** The batch is sent again, not before `at`. */
+  /** Schedules a retry no earlier than `at`. */
   retry(at: number): void {
     this.#passedOver = NOWHERE;
     this.failures++;
     this.#retryAt = at;
   }
 
-  /** The leader moved: no reason to wait. */
+  /** Skips the backoff, because the leader has changed. */
   retryNow(): void {
     this.#passedOver = NOWHERE;
     this.#retryAt = 0;
   }
 
-  /** The partition may have forgotten the producer. */
+  /** Records that the broker may have lost its state for this producer. */
   logBeginsAnew(): void {
     this.#knownId = NO_PRODUCER_ID;
     this.#lastAcknowledged = NOWHERE;
   }
 
-  /** Whether an identity must be ready before `batch` can be sent. */
+  /** Whether `batch` needs a ready producer identity before it can be sent. */
   needsIdentity(batch: ProducerBatch): boolean {
     return !batch.numbered || this.#restarts(batch);
   }
 
-  /** Whether it is no wonder that the broker does not take `batch` by its number: one before it is still to come, or all get new numbers. */
+  /**
+   * Whether a sequence error is expected for `batch`, because an earlier batch is outstanding or it will be
+   * resequenced.
+   */
   followsUnacked(batch: ProducerBatch): boolean {
     return this.#turn !== batch || this.#restarts(batch);
   }
 
-  /** The one behind `batch` goes next, before it. False: there is none. */
+  /** Sends the next batch ahead of `batch`. Returns false if there is none. */
   passOver(batch: ProducerBatch): boolean {
     if (!this.unacked.some(({ place }) => place > batch.place)) return false;
     this.#passedOver = batch.place;
@@ -219,8 +242,8 @@ export class PartitionQueue {
   }
 
   /**
-   * Whether somebody waits for a batch behind `batch`, by numbers that count on it. A broker takes none of those before it; and requests with all of them may
-   * linger in a broken connection, so that one which gets another number now may be stored under both.
+   * Whether a pending later batch depends on the sequence of `batch`. Their requests may still be buffered in
+   * a dead connection, so resequencing now could store a batch twice.
    */
   leadsOthers(batch: ProducerBatch): boolean {
     if (batch.sequence === NO_SEQUENCE || this.#restartAt !== NOWHERE) return false;
@@ -228,13 +251,16 @@ export class PartitionQueue {
     return at >= 0 && this.unacked.some((other, index) => index > at && !other.settled);
   }
 
-  /** Batches from `place` on get new numbers under the identity's next epoch. */
+  /** Marks batches from `ordinal` onward for new sequences under the next epoch. */
   restart(place: number): void {
     this.#restartAt = this.#restartAt === NOWHERE ? place : Math.min(this.#restartAt, place);
     this.#unresolvedAt = NOWHERE;
   }
 
-  /** The batch is given up. Its number is used up, or returned when no broker can have seen it and none followed. `broken`: `restart` has to follow. */
+  /**
+   * Removes a failed batch. Its sequence is reused only if no broker can have seen it and no batch follows.
+   * After `broken`, the caller must call `restart()`.
+   */
   givenUp(batch: ProducerBatch, mayBeStored: boolean): 'continues' | 'unresolved' | 'broken' {
     if (!batch.numbered) {
       const at = this.waiting.indexOf(batch);
@@ -245,7 +271,7 @@ export class PartitionQueue {
     const last = this.unacked[this.unacked.length - 1] === batch;
     this.#remove(batch);
     if (batch.sequence === NO_SEQUENCE) return 'continues';
-    // Those behind it tell by their answers whether it was stored; new numbers are on their way in any case.
+    // The responses for later batches reveal whether it was stored. A restart is pending anyway.
     if (this.#restartAt !== NOWHERE) return mayBeStored || this.#restarts(batch) ? 'continues' : 'broken';
     const unresolved = this.#unresolvedAt !== NOWHERE;
     if ((mayBeStored || unresolved) && this.unacked.length > 0) {
@@ -259,7 +285,7 @@ export class PartitionQueue {
     return 'broken';
   }
 
-  /** `parts` take the place of a batch that was too large, and share its numbers. */
+  /** Replaces an oversized batch with `parts`, which take over its sequence range. */
   replace(batch: ProducerBatch, parts: readonly ProducerBatch[], transactional: boolean): void {
     const at = this.unacked.indexOf(batch);
     assert(at >= 0 && batch.producer !== undefined);
@@ -272,14 +298,14 @@ export class PartitionQueue {
     this.unacked.splice(at, 1, ...parts);
   }
 
-  /** Whose answer the others wait for when some have to be sent again. */
+  /** The batch to retry next. The others wait for its response. */
   get #turn(): ProducerBatch | undefined {
     const [first] = this.unacked;
     if (this.#passedOver === NOWHERE) return first;
     return this.unacked.find(({ place }) => place > this.#passedOver) ?? first;
   }
 
-  /** Whether `batch` is one of those that get new numbers. */
+  /** Whether `batch` will get a new sequence. */
   #restarts(batch: ProducerBatch): boolean {
     return this.#restartAt !== NOWHERE && batch.place >= this.#restartAt;
   }

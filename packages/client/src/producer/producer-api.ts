@@ -1,4 +1,4 @@
-// What an application sees of a producer.
+// The public producer interface.
 
 import type { CloseOptions } from '../cluster/close-options.ts';
 import type { PartitionInfo } from '../cluster/cluster.ts';
@@ -9,18 +9,21 @@ import type { ProducerStatus } from './producer-status.ts';
 import type { RawRecord } from './record-bytes.ts';
 
 export interface SendOptions {
-  /** Ends the wait with ABORTED. A record that was handed to a batch already is sent all the same. */
+  /** Rejects the call with ABORTED. A record that is already in a batch is still sent. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** What may be sent to a topic, or to the topic of a name. */
+/** The record type that `send()` accepts for a typed topic or a topic name. */
 export type Sendable<T extends AnyTopic | string> = T extends AnyTopic ? RecordFor<T> : RawRecord;
 
 export interface Producer extends AsyncDisposable {
   /**
-   * Sends one record; resolves when it is stored as `acks` asks. Records of one partition are stored in the order of the calls; there is no need to wait
-   * for one before sending the next.
-   * @throws KafkaError SERIALIZATION_FAILED, RECORD_TOO_LARGE, BUFFER_FULL, TIMED_OUT, ABORTED, CLOSED, or what the broker says
+   * Sends one record. Resolves with its partition and offset once it is acknowledged according to `acks`.
+   * Records of a partition are stored in call order, so there is no need to await one before sending the
+   * next.
+   *
+   * @throws KafkaError SERIALIZATION_FAILED, RECORD_TOO_LARGE, BUFFER_FULL, TIMED_OUT, ABORTED, CLOSED or the
+   *   broker's error
    */
   send<T extends AnyTopic | string>(
     topic: T,
@@ -28,24 +31,33 @@ export interface Producer extends AsyncDisposable {
     options?: SendOptions,
   ): Promise<StoredRecord>;
   /**
-   * Sends all records, no faster than the brokers take them, and tells where they are. Stops at the first failure, with its error; records before it may be
-   * stored.
+   * Sends all records of an iterable with backpressure, and resolves with a summary of where they were
+   * stored. It stops at the first failure and throws that error. Earlier records may have been stored.
    */
   sendMany<T extends AnyTopic | string>(
     topic: T,
     records: Iterable<Sendable<T>> | AsyncIterable<Sendable<T>>,
     options?: SendOptions,
   ): Promise<SentMany>;
-  /** A stream of records to send: `readable.pipeTo(producer.writable(topic))`, or `pipeline` of node:stream. Its `close` waits until all are stored. */
+  /**
+   * Returns a stream that sends records, for `readable.pipeTo()` or `pipeline()` from node:stream. Closing it
+   * waits until all records are acknowledged.
+   */
   writable<T extends AnyTopic | string>(topic: T): WritableStream<Sendable<T>>;
-  /** Sends what was given so far without waiting for batches to be filled. Resolves when all of it is settled; rejects with the first failure among it. */
+  /**
+   * Sends all buffered records without lingering. Resolves when they are acknowledged, or rejects with the
+   * first failure once all have completed.
+   */
   flush(options?: SendOptions): Promise<void>;
-  /** The partitions of a topic with their leaders and replicas. */
+  /** Returns the partitions of a topic with their leaders and replicas. */
   partitionsFor(topic: AnyTopic | string, options?: SendOptions): Promise<readonly PartitionInfo[]>;
   readonly status: ProducerStatus;
   /**
-   * Takes no more records and waits for those that were given, for `timeout` ms at most (or the producer's `closeTimeout`, where that is shorter).
-   * @throws UnacknowledgedRecords (TIMED_OUT): how many of which topics were not stored by then. Each send has failed with CLOSED, and the producer is closed. Harmless when called again
+   * Stops accepting records and waits for pending ones, for at most `timeout` ms or the producer's
+   * `closeTimeout`, whichever is shorter. Safe to call more than once.
+   *
+   * @throws UnacknowledgedRecords (code TIMED_OUT) with per-topic counts if records are still pending. Their
+   *   `send()` calls reject with CLOSED, and the producer is closed regardless.
    */
   close(options?: CloseOptions): Promise<void>;
 }

@@ -1,13 +1,14 @@
-// Who a producer is to the brokers: the id and epoch in its batches, and what must happen before a batch may go. Three kinds:
+// Provides the producer id and epoch for batches, and decides when a partition may be sent to. There are
+// three kinds:
 //
-//   none            acks is not `all`, or idempotence is switched off: batches carry no id
-//   idempotent      an id from InitProducerId; a batch that failed for good means a new epoch (KIP-360)
-//   transactional   an id bound to a transactional id; partitions join the open transaction before the first batch to them goes
+//   none            idempotence is disabled, so batches carry no id
+//   idempotent      an id from InitProducerId; a permanently failed batch bumps the epoch (KIP-360)
+//   transactional   an id bound to a transactional id; partitions are added to the transaction before use
 //
-// Sequences are not the identity's business: the sender numbers the batches of each partition, from 0 whenever id or epoch has changed.
+// The sender assigns sequences, and restarts them at 0 whenever the id or epoch changes.
 //
-// Must stay true: the sender asks `ready` before every batch it numbers, and gives the answer's id and epoch to that batch for all its
-// retries, unless `renew` allowed it to number the batch anew.
+// Invariants: the sender calls `ready()` before it sequences a batch. The batch keeps that id and epoch for
+// all retries, unless `renew()` allows resequencing.
 
 import type { KafkaError } from '../errors/kafka-error.ts';
 
@@ -17,37 +18,46 @@ export interface IdAndEpoch {
 }
 
 export interface ProducerIdentity {
-  /** What Produce requests carry. */
+  /** The transactional id for Produce requests. */
   readonly transactionalId: string | null;
   /** Whether batches are flagged as transactional. */
   readonly transactional: boolean;
-  /** Whether batches are numbered, so that brokers refuse what is doubled or out of order. False for the kind `none`. */
+  /** Whether batches carry sequence numbers. False if idempotence is disabled. */
   readonly sequenced: boolean;
-  /** The highest version of Produce that may be spoken; undefined for no limit. (From version 12 on, partitions join a transaction by being produced to.) */
+  /**
+   * The highest Produce version to use, or undefined for no limit. From version 12, producing adds the
+   * partition to the transaction implicitly.
+   */
   readonly maxProduceVersion?: number | undefined;
-  /** The id to put into batches; undefined while there is none yet. `NO_PRODUCER_ID` and -1 for the kind `none`. */
+  /**
+   * The current id and epoch, or undefined before initialization. `NO_PRODUCER_ID` and -1 if idempotence is
+   * disabled.
+   */
   readonly current: IdAndEpoch | undefined;
   /**
-   * Whether a batch for this partition may be sent now. False: the identity has begun what is needed (InitProducerId, AddPartitionsToTxn)
-   * and calls `onReady` when asking again makes sense. Called once a batch, must be cheap. True means that `current` is there.
-   * @throws KafkaError when no batch will ever be sent again (fenced, aborting): the waiting batches fail with it
+   * Returns whether a batch for this partition may be sent now, which implies that `current` is set.
+   * Otherwise it starts InitProducerId or AddPartitionsToTxn and calls `onReady` later. It is called for
+   * every batch, so it must be cheap.
+   *
+   * @throws KafkaError if sending is impossible, for example when fenced or aborting. Waiting batches fail
+   *   with this error.
    */
   ready(topic: string, partition: number): boolean;
-  /** Set by the sender: called when `ready` may have changed. */
+  /** Set by the sender. Called when the result of `ready()` may have changed. */
   onReady: () => void;
-  /** A batch was acknowledged. */
+  /** Called when a batch is acknowledged. */
   acknowledged(topic: string, partition: number): void;
   /**
-   * A batch failed for good: its records are lost to the caller. `mayBeStored`: nobody knows whether the broker has it. A transactional
-   * identity can only abort after this, and must have another epoch before its next batch.
+   * Called when a batch fails permanently. `mayBeStored` is true if the outcome is unknown. A transactional
+   * producer must then abort and needs a new epoch.
    */
   failed(topic: string, partition: number, error: KafkaError, mayBeStored: boolean): void;
   /**
-   * The sequences of a partition cannot go on. True: there is, or will be by the time `ready` says so, another epoch (`anotherId`: another
-   * producer id), under which the partition's unacknowledged batches are numbered from 0; the sender does so when none is in flight.
-   * False, as of a transactional identity: they fail.
+   * Called when a partition's sequence is broken. Returns true if a new epoch (or with `newProducerId` a new
+   * id) will be provided, so that unacknowledged batches can be resequenced from 0. Returns false if they
+   * must fail, as in a transaction.
    */
   renew(anotherId: boolean): boolean;
-  /** What a caller of `send` is told before a record is taken; undefined when all is well. */
+  /** Returns the error with which `send()` must reject new records, or undefined if they are accepted. */
   refusal(): KafkaError | undefined;
 }

@@ -1,5 +1,5 @@
-// What can be set on a producer, with the defaults. Names and meanings are Java's where Java has them, without the unit suffixes: times are ms,
-// sizes are bytes.
+// Producer options and their defaults. Names follow the Java producer's without the unit suffix. Durations
+// are in milliseconds and sizes in bytes.
 
 import type { CodecName } from '@moldau/protocol/compression/codec.ts';
 
@@ -8,49 +8,81 @@ import type { Partitioner } from './partitioner/partitioner.ts';
 
 export interface ProducerOptions {
   /**
-   * When a record counts as sent: stored by all replicas in sync (`'all'`, the default), by the leader (1), or as soon as it was written to the
-   * connection (0: failures go unnoticed, offsets are -1).
+   * The acknowledgement to wait for. Default: `'all'`.
+   * - `'all'` or -1: all in-sync replicas have the record.
+   * - 1: the leader has the record.
+   * - 0: the record was written to the socket. Failures go unnoticed and offsets are -1.
    */
   readonly acks?: 'all' | -1 | 0 | 1;
-  /** Each record is stored once and in order, whatever is retried. Default true with `acks: 'all'`; needs it. */
+  /**
+   * Prevents duplicates and reordering on retries (`enable.idempotence`, KIP-98). Requires `acks: 'all'`, and
+   * defaults to true with it.
+   */
   readonly idempotent?: boolean;
-  /** Default `none`. `{ codec: 'gzip', level: 9 }`: gzip 1 to 9, zstd -131072 to 22. */
+  /**
+   * The compression codec, optionally with a level, such as `{ codec: 'gzip', level: 9 }`. Levels are 1 to 9
+   * for gzip and -131072 to 22 for zstd. Default: `none`.
+   */
   readonly compression?: CodecName | { readonly codec: CodecName; readonly level?: number };
   /**
-   * ms that a batch which is not full waits for more records while earlier ones are under way to the same broker. Default 5. With nothing under way it
-   * goes at the end of the event loop's turn, see `eager`.
+   * Time in ms that a partial batch waits for more records (`linger.ms`). With `eager`, it applies only while
+   * requests to the same broker are in flight. Default: 5.
    */
   readonly linger?: number;
-  /** Default true. False: `linger` is waited for in any case, as Java does: fewer and fuller batches, later. */
+  /**
+   * Sends a partial batch at the end of the event-loop tick if its broker has no request in flight. Set it to
+   * false to always wait for `linger`, as the Java producer does. Default: true.
+   */
   readonly eager?: boolean;
-  /** Bytes, before compression, of a batch of more than one record, at most. Default 262,144. */
+  /**
+   * Maximum uncompressed size of a batch with more than one record, in bytes (`batch.size`). Default:
+   * 262,144.
+   */
   readonly batchSize?: number;
-  /** Bytes of batches that are not acknowledged, at most; beyond it `send` waits. Default 16,777,216: three times what may be under way to one broker. */
+  /**
+   * Memory limit for unacknowledged batches, in bytes (`buffer.memory`). `send()` waits when it is reached.
+   * Default: 16,777,216, about three times what can be in flight to one broker.
+   */
   readonly bufferMemory?: number;
-  /** ms that `send` waits for memory, and for a topic to be known. Default 60,000. */
+  /**
+   * Maximum time in ms that `send()` waits for buffer memory or topic metadata (`max.block.ms`). Default:
+   * 60,000.
+   */
   readonly maxBlock?: number;
-  /** Bytes of a request, at most, and of a record before compression. Default 1,048,576. */
+  /**
+   * Maximum size of a request, and of an uncompressed record, in bytes (`max.request.size`). Default:
+   * 1,048,576.
+   */
   readonly maxRequestSize?: number;
-  /** Requests under way to one broker, at most. Default 5, which is also the most that an idempotent producer may have. */
+  /**
+   * Maximum number of in-flight requests per broker. Default: 5, which is also the limit for an idempotent
+   * producer.
+   */
   readonly maxInFlight?: number;
   /**
-   * ms from `send` to the acknowledgement or the error, retries included. Default 120,000. The error says whether the record may be stored all the same, now or
-   * later.
+   * Maximum time in ms from `send()` to its result, including retries (`delivery.timeout.ms`). The timeout
+   * error says whether the record may still have been stored. Default: 120,000.
    */
   readonly deliveryTimeout?: number;
-  /** ms that one Produce request waits for its answer. Default: the client's `requestTimeout`. */
+  /** Timeout of one Produce request, in ms. Default: the client's `requestTimeout`. */
   readonly requestTimeout?: number;
-  /** ms between two tries. Default: the client's (100 to 1,000). */
+  /** Exponential backoff between retries, in ms. Default: the client's `retryBackoff` (100 to 1,000). */
   readonly retryBackoff?: { readonly initial?: number; readonly max?: number };
-  /** How partitions are chosen. Default `'default'`: by key as Java, else sticky. */
+  /**
+   * How partitions are chosen. The default hashes the key like the Java producer, and uses a sticky partition
+   * for records without a key.
+   */
   readonly partitioner?: Partitioner;
-  /** Topics that do not exist may be made by the broker, if it does that (`auto.create.topics.enable`). Default true. */
+  /** Lets the broker create missing topics if it has `auto.create.topics.enable`. Default: true. */
   readonly autoCreateTopics?: boolean;
-  /** ms that `close` waits for what was sent, at most. Default: the client's `closeTimeout` (8,000). */
+  /**
+   * Maximum time in ms that `close()` waits for pending records. Default: the client's `closeTimeout`
+   * (8,000).
+   */
   readonly closeTimeout?: number;
 }
 
-/** The options with their defaults. */
+/** Validated options with defaults applied. */
 export interface ProducerSettings {
   readonly acks: -1 | 0 | 1;
   readonly idempotent: boolean;
@@ -68,19 +100,22 @@ export interface ProducerSettings {
   readonly retryBackoff: { readonly initial: number; readonly max: number };
   readonly partitioner: Partitioner;
   readonly autoCreateTopics: boolean;
-  /** undefined: the client's. */
+  /** Undefined means the client's `closeTimeout`. */
   readonly closeTimeout: number | undefined;
 }
 
 const MAX_IN_FLIGHT_IDEMPOTENT = 5;
 const SMALLEST_BATCH = 256;
-/** What the fields of requests hold. */
 const LARGEST_INT32 = 2 ** 31 - 1;
-/** Lowest and highest; the other codecs have none. */
+/** The minimum and maximum level of each codec that has levels. */
 const LEVELS: Readonly<Record<string, readonly [number, number]>> = { gzip: [1, 9], zstd: [-131_072, 22] };
 const CODECS: readonly string[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] satisfies CodecName[];
 
-/** @throws KafkaError INVALID_ARGUMENT */
+/**
+ * Validates the options and applies defaults.
+ *
+ * @throws KafkaError INVALID_ARGUMENT if an option is invalid
+ */
 export function producerSettings(
   options: ProducerOptions,
   client: {
@@ -115,7 +150,7 @@ export function producerSettings(
     maxRequestSize: whole('maxRequestSize', options.maxRequestSize, 1_048_576, SMALLEST_BATCH),
     maxInFlight: whole('maxInFlight', options.maxInFlight, MAX_IN_FLIGHT_IDEMPOTENT, 1),
     deliveryTimeout: number('deliveryTimeout', options.deliveryTimeout, 120_000, 1),
-    // It goes out with every request.
+    // Produce requests carry this timeout as an int32.
     requestTimeout: Math.min(
       LARGEST_INT32,
       Math.ceil(number('requestTimeout', options.requestTimeout, client.requestTimeout, 1)),
@@ -168,7 +203,7 @@ function levelOf(codec: string, level: number | undefined): number | undefined {
   );
 }
 
-/** Of things that are counted: bytes in parts would never all be given back. */
+/** Validates a count or size. Fractional sizes would make the memory accounting drift. */
 function whole(name: string, given: number | undefined, otherwise: number, least: number): number {
   const value = number(name, given, otherwise, least);
   if (value === Infinity || Number.isInteger(value)) return value;

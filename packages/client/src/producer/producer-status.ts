@@ -1,19 +1,18 @@
-// What a producer is doing, at one moment: for dashboards and for looking at what is wrong.
-
+/** A snapshot of a producer's state and counters, for dashboards and troubleshooting. */
 export interface ProducerStatus {
   readonly state: 'open' | 'closing' | 'closed';
-  /** Bytes of batches that are not acknowledged, of `bufferMemory`. */
+  /** Bytes of `bufferMemory` that unacknowledged batches use. */
   readonly bufferedBytes: number;
   readonly bufferMemory: number;
-  /** Records that wait for memory. */
+  /** Number of records waiting for buffer memory. */
   readonly waitingRecords: number;
   readonly requestsInFlight: number;
-  /** Since the producer was made: requests sent; batches, records and bytes (compressed) acknowledged. */
+  /** Total number of requests sent. `batches`, `records` and `bytes` (compressed) count acknowledged data. */
   readonly requests: number;
   readonly batches: number;
   readonly records: number;
   readonly bytes: number;
-  /** Batches sent again, and batches that were cut in parts for being too large. */
+  /** Total number of batch retries. `splits` counts batches that were split for being too large. */
   readonly retries: number;
   readonly splits: number;
   readonly failedRecords: number;

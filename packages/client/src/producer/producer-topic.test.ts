@@ -11,7 +11,7 @@ function known(id: number, leader: number, leaderEpoch: number): TopicInfo {
   return { name: 't', id: new Uint8Array(16).fill(id), internal: false, partitions };
 }
 
-/** The leader that the queue has after all of these. */
+/** Applies the metadata updates in order and returns the queue's leader. */
 function leaderAfter(...infos: readonly TopicInfo[]): number {
   const topic = new ProducerTopic('t', random);
   for (const info of infos) {

@@ -1,7 +1,7 @@
-// One topic as a producer knows it: its partitions' queues, and how the next record's partition is chosen.
+// A producer's state for one topic: the partition queues and the partition selection.
 //
-// Must stay true: a queue, once made, stays with its partition, whoever leads it; topics only grow (one that was made anew with fewer partitions
-// keeps the queues, for the batches in them).
+// Invariants: a queue stays with its partition across leader changes. Queues are never removed, even if the
+// topic is recreated with fewer partitions, because they may hold batches.
 
 import type { Random } from '@moldau/runtime';
 
@@ -18,14 +18,14 @@ import type { Waiting } from './waiting-line.ts';
 export class ProducerTopic {
   readonly name: string;
   readonly queues: PartitionQueue[] = [];
-  /** How many partitions there are; 0 until the topic is known. */
+  /** The partition count, or 0 until metadata arrives. */
   partitions = 0;
-  /** Those with a leader, ascending. */
+  /** The partitions that have a leader, in ascending order. */
   available: readonly number[] = [];
   readonly sticky: StickyPartition;
-  /** Records that came before the topic was known. */
+  /** Records that are waiting for the topic's metadata. */
   waiting: Waiting[] = [];
-  /** Records came since this was last set to false. */
+  /** Whether a record was sent since the last idle check. */
   used = true;
   #id: Uint8Array | undefined;
   #all: readonly number[] = [];
@@ -37,13 +37,13 @@ export class ProducerTopic {
     this.#turn = random.integer(2 ** 20);
   }
 
-  /** Takes what the cluster knows now; tells of partitions whose leader (or its epoch) is another. */
+  /** Applies new metadata. Calls `changed` for each partition whose leader or leader epoch changed. */
   update(
     info: TopicInfo,
     changed: (queue: PartitionQueue, leader: number, leaderEpoch: number) => void,
   ): void {
     const count = info.partitions.length;
-    // A topic that was made anew counts its leader epochs from the start.
+    // Leader epochs start over in a recreated topic.
     if (this.#id !== undefined && !uuidEquals(this.#id, info.id))
       for (const queue of this.queues) {
         queue.leaderEpoch = -1;
@@ -58,15 +58,16 @@ export class ProducerTopic {
     this.available = info.partitions.filter(({ leader }) => leader >= 0).map(({ partition }) => partition);
     for (const { partition, leader, leaderEpoch } of info.partitions) {
       const queue = this.queues[partition]!;
-      // Metadata may be older than what a broker said since (KIP-951).
+      // The metadata may be older than a leader hint (KIP-951).
       if (leaderEpoch >= 0 && leaderEpoch < queue.leaderEpoch) continue;
       if (leader !== queue.leader || leaderEpoch !== queue.leaderEpoch) changed(queue, leader, leaderEpoch);
     }
   }
 
   /**
-   * The partition for a record that names none.
-   * @throws KafkaError INVALID_ARGUMENT when a partitioner function does not return a partition
+   * Chooses the partition of a record that does not specify one.
+   *
+   * @throws KafkaError INVALID_ARGUMENT if a custom partitioner returns an invalid partition
    */
   choose(
     partitioner: Partitioner,

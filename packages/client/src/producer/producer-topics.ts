@@ -1,7 +1,9 @@
-// The topics that a producer sends to, kept in step with the cluster's metadata: queues learn of their leaders here.
+// Keeps a producer's topics in sync with the cluster metadata and passes leader changes to their queues.
 //
-// Must stay true: what waits for a leader or a topic is asked for again until it comes or the wait is over; topics that are no longer sent to are forgotten,
-// unless their batches were numbered: whoever began to count anew under the same producer id would be taken for one who repeats himself.
+// Invariants:
+// - Metadata is requested repeatedly while records wait for a topic or a leader.
+// - An unused topic is evicted unless it has sequence state. Restarting at 0 under the same producer id would
+//   look like duplicates.
 
 import type { Timer } from '@moldau/runtime';
 
@@ -10,12 +12,15 @@ import type { PartitionQueue } from './partition-queue.ts';
 import { ProducerTopic } from './producer-topic.ts';
 import type { Waiting } from './waiting-line.ts';
 
-/** ms between two looks at which topics are in use: less than `metadataIdle` may be, after which the cluster forgets a topic. */
+/**
+ * How often topics in use are requested again. It must be shorter than `metadataIdle`, or the cache evicts
+ * them.
+ */
 const TOUCH_EVERY = 60_000;
 
 export interface TopicEvents {
   leaderChanged(queue: PartitionQueue, leader: number, leaderEpoch: number): void;
-  /** Whether batches wait for a leader. */
+  /** Returns whether any batch is waiting for a leader. */
   leaderless(): boolean;
 }
 
@@ -45,7 +50,7 @@ export class ProducerTopics {
     return topic;
   }
 
-  /** A topic that has not been sent to for a while is sent to again: the cluster may have forgotten it. Returns the one to be used from now on. */
+  /** Reactivates an idle topic, which may have been evicted. Returns the instance to use from now on. */
   again(topic: ProducerTopic): ProducerTopic {
     topic.used = true;
     const same = this.get(topic.name);
@@ -53,19 +58,23 @@ export class ProducerTopics {
     return same;
   }
 
-  /** Records that wait for their topic to be known. */
+  /** Yields the records that are waiting for topic metadata. */
   *waiting(): Generator<Waiting> {
     for (const topic of this.#topics.values()) yield* topic.waiting;
   }
 
-  /** Makes the topic known. @throws KafkaError as `Cluster.topics` */
+  /**
+   * Loads the topic's metadata.
+   *
+   * @throws KafkaError see `Cluster.topics`
+   */
   async load(topic: ProducerTopic, timeout: number, autoCreate: boolean): Promise<void> {
     const found = await this.#cluster.topics([topic.name], { timeout, autoCreate });
     const info = found.get(topic.name);
     if (info !== undefined) this.#apply(topic, info);
   }
 
-  /** Asks for metadata, now and as long as batches wait for a leader. */
+  /** Refreshes metadata, and repeats that while batches wait for a leader. */
   refresh(reason: string): void {
     if (this.#closed) return;
     this.#cluster.refreshMetadata(reason).then(

@@ -1,10 +1,12 @@
-// The producer: what an application calls. It puts the parts together and holds the rules of its own life: open, closing, closed.
+// The producer. It wires its components together and manages the states open, closing and closed.
 //
-//   send ──> bytes ──> Accumulator ──> PartitionQueue ──> Sender ──> ClusterTransport ──> Cluster
-//                │ no memory, topic unknown                 ^
-//                └──> WaitingLine ──────────────────────────┘
+//   send ──serialize──> RecordAccumulator ──> PartitionQueue ──> Sender ──> ClusterTransport ──> Cluster
+//               │ no memory or no metadata    ^
+//               └──> WaitQueue ───────────────┘
 //
-// Must stay true: `send` costs one promise and no other object when nothing has to be waited for; every promise settles, at the latest at `close`.
+// Invariants:
+// - When nothing has to wait, `send()` allocates one promise and no other object.
+// - Every promise settles, at the latest on `close()`.
 
 import { waitAtMost, type CloseOptions } from '../cluster/close-options.ts';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -48,7 +50,11 @@ import { recordStream } from './writable-records.ts';
 
 export type { Producer, Sendable, SendOptions } from './producer-api.ts';
 
-/** A producer over `cluster`. `identity`: another than the options ask for, such as that of a transactional id. @throws KafkaError INVALID_ARGUMENT */
+/**
+ * Creates a producer. `identity` overrides the one that the options imply, for a transactional producer.
+ *
+ * @throws KafkaError INVALID_ARGUMENT if an option is invalid
+ */
 export function createProducer(
   cluster: Cluster,
   options: ProducerOptions = {},
@@ -152,7 +158,12 @@ export class BatchingProducer implements Producer, RecordSink {
     return recordStream(this, topic, new RecordGroup(nameOf(topic)), () => this.#sender.planPump());
   }
 
-  /** For `sendMany` and `writable`: undefined when the record was taken at once, else resolves when it is. @throws as `send`, at once or by the promise */
+  /**
+   * Appends a record for `sendMany()` and `writable()`. Returns undefined if it was appended immediately,
+   * else a promise that resolves once it is.
+   *
+   * @throws KafkaError as `send()` does, synchronously or through the promise
+   */
   offer(topic: AnyTopic | string, record: AnyRecord, group: RecordGroup): Promise<void> | undefined {
     const to = this.#prepare(topic, record);
     const { keyBytes: key, valueBytes: value } = this.#record;
@@ -195,7 +206,7 @@ export class BatchingProducer implements Producer, RecordSink {
     return found.get(name)?.partitions ?? [];
   }
 
-  /** Fails every batch that no broker has seen, and all records in line: an aborted transaction does not send them. */
+  /** Fails all queued records and all batches that were never sent, for a transaction abort. */
   abortUnsent(error: KafkaError): void {
     this.#line.clear(error);
     for (const entry of this.#topics.waiting()) refuse(entry, error);
@@ -215,7 +226,7 @@ export class BatchingProducer implements Producer, RecordSink {
   }
 
   close({ timeout }: CloseOptions = {}): Promise<void> {
-    // What was left is told once.
+    // Only the first caller gets the error.
     if (this.#closing !== undefined) return this.#closing.catch(() => {});
     const { closeTimeout = timeout ?? this.#cluster.closeTimeout } = this.#settings;
     return (this.#closing = this.#close(Math.min(closeTimeout, timeout ?? Infinity)));
@@ -225,7 +236,11 @@ export class BatchingProducer implements Producer, RecordSink {
     return this.close();
   }
 
-  /** Fills `#record`; returns the topic. @throws KafkaError */
+  /**
+   * Serializes a record into `#record` and returns its topic.
+   *
+   * @throws KafkaError
+   */
   #prepare(topic: AnyTopic | string, record: AnyRecord): ProducerTopic {
     const refusal = this.#stopped || this.#closing !== undefined ? sentTooLate() : this.#identity.refusal();
     if (refusal !== undefined) throw refusal;
@@ -245,7 +260,7 @@ export class BatchingProducer implements Producer, RecordSink {
       to = this.#topics.get(name);
       this.#lastTopic = to;
     }
-    // It may have been forgotten for want of use.
+    // The topic may have been evicted while it was idle.
     if (!to.used) to = this.#lastTopic = this.#topics.again(to);
     return to;
   }
@@ -285,7 +300,7 @@ export class BatchingProducer implements Producer, RecordSink {
       offset: -1,
     };
     return sendChannel.tracePromise(async () => {
-      // What subscribers added. Nothing was awaited since the record was prepared, so it is still this one.
+      // Pick up headers added by subscribers. Nothing was awaited, so `#record` still holds this record.
       this.#record.headers = context.headers.length === 0 ? undefined : context.headers;
       const stored = await this.#sendPrepared(topic, signal);
       context.partition = stored.partition;
@@ -301,7 +316,7 @@ export class BatchingProducer implements Producer, RecordSink {
       (stored) => group.stored(stored.partition, stored.offset, 1),
       (error: KafkaError) => group.failed(error, 1),
     );
-    // Who listens pays with a pause for every record that has to wait.
+    // With tracing enabled, backpressure waits for all outstanding records of the group.
     return this.#line.length === 0 && topic.waiting.length === 0 ? undefined : group.settled();
   }
 
@@ -309,7 +324,7 @@ export class BatchingProducer implements Producer, RecordSink {
     throw withObstacle(error, this.#cluster.unreachable);
   };
 
-  /** Puts the prepared record in line. */
+  /** Queues the prepared record until metadata or memory is available. */
   #wait(
     topic: ProducerTopic,
     taken: (batch: ProducerBatch) => void,
@@ -335,7 +350,7 @@ export class BatchingProducer implements Producer, RecordSink {
     this.#sender.planPump();
   }
 
-  /** Makes the topic known, and its records go on. */
+  /** Loads the topic's metadata and releases its waiting records. */
   async #load(topic: ProducerTopic): Promise<void> {
     try {
       if (topic.partitions > 0) await this.#refresh(topic.name);
@@ -353,7 +368,7 @@ export class BatchingProducer implements Producer, RecordSink {
     this.#sender.planPump();
   }
 
-  /** A record is for a partition beyond the last that is known. */
+  /** Refreshes metadata because a record names a partition beyond the known count. */
   async #refresh(topic: string): Promise<void> {
     const { clock, closed } = this.#cluster;
     const { maxBlock } = this.#settings;

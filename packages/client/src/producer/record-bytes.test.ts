@@ -73,7 +73,7 @@ test('headers of a record that was read, and a Map, are sent on; what has no hea
     ),
     ['a=1', 'b=2'],
   );
-  // As a consumer has them: nothing of theirs is a property.
+  // Like consumed headers, this class is iterable but has no enumerable properties.
   class Read {
     readonly #pairs: [string, Uint8Array | null][] = [['a', Buffer.from('1')]];
     [Symbol.iterator](): Iterator<[string, Uint8Array | null]> {

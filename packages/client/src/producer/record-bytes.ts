@@ -1,5 +1,4 @@
-// A record as the caller gave it, as bytes: serdes are applied, headers become pairs, and whatever cannot be sent is refused before it
-// touches anything.
+// Validates and serializes the fields of a record before it reaches a batch.
 
 import type { RecordHeader } from '@moldau/protocol/records/index.ts';
 
@@ -7,7 +6,7 @@ import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import type { HeadersToSend, HeaderValue, RecordToSend } from '../record.ts';
 import type { AnyTopic } from '../topic.ts';
 
-/** A record of a topic given by name: strings are sent as UTF-8. */
+/** A record for a topic that is given by name. Strings are encoded as UTF-8. */
 export type RawRecord = RecordToSend<Uint8Array | string | null, Uint8Array | string | null>;
 
 // oxlint-disable-next-line typescript/no-explicit-any -- of any topic
@@ -39,7 +38,11 @@ export function valueBytes(topic: AnyTopic | string, record: AnyRecord): Uint8Ar
   }
 }
 
-/** undefined for no headers. @throws KafkaError INVALID_ARGUMENT */
+/**
+ * Converts headers to a list. Returns undefined if there are none.
+ *
+ * @throws KafkaError INVALID_ARGUMENT
+ */
 export function headersOf(
   topic: AnyTopic | string,
   headers: HeadersToSend | undefined,
@@ -63,7 +66,11 @@ export function headersOf(
   return pairs.length === 0 ? undefined : pairs;
 }
 
-/** `now` where the record says nothing. @throws KafkaError INVALID_ARGUMENT */
+/**
+ * Validates a timestamp, which defaults to `now`.
+ *
+ * @throws KafkaError INVALID_ARGUMENT
+ */
 export function timestampOf(
   topic: AnyTopic | string,
   timestamp: number | Date | undefined,
@@ -79,7 +86,11 @@ export function timestampOf(
   return ms;
 }
 
-/** -1 where the record names none. @throws KafkaError INVALID_ARGUMENT */
+/**
+ * Validates a partition. Returns -1 if the record has none.
+ *
+ * @throws KafkaError INVALID_ARGUMENT
+ */
 export function partitionOf(topic: AnyTopic | string, partition: number | undefined): number {
   if (partition === undefined) return -1;
   if (Number.isInteger(partition) && partition >= 0) return partition;
@@ -88,7 +99,7 @@ export function partitionOf(topic: AnyTopic | string, partition: number | undefi
   });
 }
 
-/** So far that the distance of two timestamps is a safe integer. */
+/** This limit keeps the difference between two timestamps a safe integer. */
 const LATEST = 2 ** 52;
 
 function rawBytes(topic: string, what: 'key' | 'value', given: unknown): Uint8Array | null {

@@ -1,8 +1,8 @@
-// The errors of records that no batch took.
+// Errors for records that never reach a batch.
 
 import { clientError, KafkaError } from '../errors/kafka-error.ts';
 
-/** What came in place of a topic or a record: only programs without types do that. */
+/** Creates the error for a missing topic or record, which only untyped callers can pass. */
 export function misused(topic: unknown, record: unknown): KafkaError {
   if (topic === undefined || topic === null)
     return clientError('INVALID_ARGUMENT', `the topic to send to is ${String(topic)}`, {
@@ -40,7 +40,7 @@ export function closedError(why: string): KafkaError {
   return clientError('CLOSED', why, { fatal: true });
 }
 
-/** Of a record that came after the end. Unlike those that the end overtook, it is known to be stored nowhere. */
+/** Creates the error for a `send()` after `close()`. That record is certainly not stored. */
 export function sentTooLate(): KafkaError {
   return clientError('CLOSED', 'the producer is closed: the record was not sent', {
     fatal: true,

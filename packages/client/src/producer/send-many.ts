@@ -1,7 +1,9 @@
-// Sending everything that an iterable gives, no faster than it is taken.
+// Implements `sendMany()`: sends the records of an iterable with backpressure.
 //
-// Must stay true: at most what the producer's memory holds is taken from the iterable and not settled; the event loop turns at least once every
-// TURN_AFTER bytes, so that answers are read and others work too.
+// Invariants:
+// - Unacknowledged records never exceed the producer's buffer memory.
+// - It yields to the event loop at least every YIELD_AFTER_BYTES, so that responses and other work are
+//   processed.
 
 import type { Clock } from '@moldau/runtime';
 
@@ -11,19 +13,21 @@ import type { RecordGroup } from './batch/record-group.ts';
 import { orAborted } from './or-aborted.ts';
 import type { AnyRecord } from './record-bytes.ts';
 
-/** Bytes of keys and values. */
+/** Counts key and value bytes. */
 const TURN_AFTER = 1024 * 1024;
-/** Small records, too, take time: records. */
+/** A second limit, because small records also take time. */
 const TURN_AFTER_RECORDS = 4096;
 
-/** Who takes records one by one: undefined when taken at once, else resolves when the record is taken. */
+/** Accepts records one by one. `offer()` returns a promise if the record has to wait. */
 export interface RecordSink {
   offer(topic: AnyTopic | string, record: AnyRecord, group: RecordGroup): Promise<void> | undefined;
 }
 
 /**
- * Resolves when all is stored. @throws the first failure, when nothing is outstanding any more; ABORTED at once, and what is outstanding may be stored
- * all the same
+ * Resolves when all records are acknowledged.
+ *
+ * @throws the first failure, after outstanding records complete. ABORTED is thrown immediately, and
+ *   outstanding records may still be stored.
  */
 export async function sendAll(
   sink: RecordSink,
@@ -68,7 +72,7 @@ function isIterable(records: unknown): boolean {
   return Symbol.asyncIterator in given || Symbol.iterator in given;
 }
 
-/** What `records` gives, until `signal` is aborted: an iterable may wait for its next record for ever. */
+/** Iterates over `records` until `signal` is aborted, even if the iterable is blocked. */
 async function* untilAborted<R>(records: AsyncIterable<R>, signal: AbortSignal): AsyncGenerator<R> {
   const iterator = records[Symbol.asyncIterator]();
   let goesOn = false;
@@ -81,7 +85,7 @@ async function* untilAborted<R>(records: AsyncIterable<R>, signal: AbortSignal):
       goesOn = false;
     }
   } finally {
-    // One that is waiting hears of its end when it has its next record: nobody waits for that.
+    // Do not await `return()` after an abort. A blocked iterator handles it only after its next record.
     if (signal.aborted) iterator.return?.().catch(() => {});
     else if (goesOn) await iterator.return?.();
   }

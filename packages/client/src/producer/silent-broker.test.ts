@@ -1,4 +1,4 @@
-// A broker that is cut off without a word: no connection ends, and nothing comes back.
+// Tests a network partition in which connections stay open but nothing arrives.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';

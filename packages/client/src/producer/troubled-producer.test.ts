@@ -1,4 +1,4 @@
-// A producer when something is wrong with its client, its broker or what it is asked: what passes does not stay, and what is told is true.
+// Tests that a producer recovers from transient problems and reports errors accurately.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -114,7 +114,7 @@ void describe('a producer', () => {
     const [broker] = cluster.brokers;
     assert.equal(broker!.accepted, 1);
     for (const connection of broker!.connections) connection.pause();
-    // More than the system takes on its own account.
+    // Send more than the socket buffers can hold.
     const sent = Array.from({ length: 20 }, () =>
       outcome(producer.send('t', { value: 'x'.repeat(500_000) })),
     );

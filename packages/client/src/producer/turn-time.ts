@@ -1,7 +1,7 @@
-// The time that records get which have none. Reading the system's clock takes as long as writing a small record, so it is read once for several
-// records of one turn of the event loop.
+// Provides default record timestamps. Reading the system clock costs as much as appending a small record, so
+// several records share one reading.
 //
-// Must stay true: a time is used in the turn in which it was read, and for a few records only, for making them may itself take time.
+// Invariants: a reading is used only within its event-loop tick, and for a limited number of records.
 
 import type { Clock } from '@moldau/runtime';
 
@@ -10,7 +10,7 @@ const RECORDS_A_READING = 16;
 export class TurnTime {
   readonly #clock: Clock;
   #now = 0;
-  /** Records that may still be given this time. */
+  /** Number of records that may still use the current reading. */
   #left = 0;
   #turnEndPlanned = false;
 
@@ -18,7 +18,7 @@ export class TurnTime {
     this.#clock = clock;
   }
 
-  /** ms since 1970. */
+  /** Returns milliseconds since the Unix epoch. */
   now(): number {
     if (this.#left > 0) {
       this.#left--;

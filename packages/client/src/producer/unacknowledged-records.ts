@@ -1,4 +1,5 @@
-// What a producer could not get stored before it was closed, told to whoever closes it: senders that do not look at their promises would never know.
+// The error that `close()` throws for undelivered records, so that callers that ignore `send()` promises
+// still find out.
 
 import { KafkaError } from '../errors/kafka-error.ts';
 import { withoutHint } from '../connection/connect-error.ts';
@@ -6,15 +7,16 @@ import { withoutHint } from '../connection/connect-error.ts';
 export interface UnacknowledgedTopic {
   readonly topic: string;
   readonly records: number;
-  /** Of these, records that a broker got and has not answered for: they may be stored. */
+  /** How many of these records were sent without a response, and may therefore be stored. */
   readonly perhapsStored: number;
 }
 
+/** Thrown by `close()` if records were still unacknowledged at the timeout. Its code is TIMED_OUT. */
 export class UnacknowledgedRecords extends KafkaError {
   override readonly name = 'UnacknowledgedRecords';
   readonly topics: readonly UnacknowledgedTopic[];
 
-  /** `unreachable`: what is in the way, if that is known. */
+  /** @param unreachable the connection error, if any */
   constructor(topics: readonly UnacknowledgedTopic[], timeout: number, unreachable: KafkaError | undefined) {
     const count = topics.reduce((sum, { records }) => sum + records, 0);
     const each = topics
@@ -35,7 +37,7 @@ export class UnacknowledgedRecords extends KafkaError {
   }
 }
 
-/** Counts by topic. */
+/** Counts unacknowledged records by topic. */
 export class UnacknowledgedCount {
   readonly #topics = new Map<string, { topic: string; records: number; perhapsStored: number }>();
 

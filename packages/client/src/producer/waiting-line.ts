@@ -1,9 +1,11 @@
-// Records that could not be taken at once: those of a topic that is not known yet, and, when the memory is used up, all that come. First come, first
-// served, so that nobody starves and a topic's records keep their order.
+// A FIFO queue of records that are waiting for buffer memory. It prevents starvation and preserves record
+// order. Records of an unknown topic first wait in that topic's own list.
 //
-//   topic unknown ──> its own line ──metadata──> the end of the common line ──memory──> a batch
+//   unknown topic ──> the topic's list ──metadata──> wait queue ──memory──> batch
 //
-// Must stay true: while the common line is not empty, every new record goes to its end; a record leaves a line once: taken, out of time, or aborted.
+// Invariants:
+// - While the queue is not empty, every new record joins its end.
+// - A record leaves exactly once: appended, timed out or aborted.
 
 import type { Clock, Timer } from '@moldau/runtime';
 
@@ -13,28 +15,31 @@ import { aborted, clientError } from '../errors/kafka-error.ts';
 import type { RecordInBytes } from './accumulator.ts';
 import type { ProducerTopic } from './producer-topic.ts';
 
-/** A record in line. */
+/** A record that is waiting for metadata or memory. */
 export interface Waiting {
   readonly topic: ProducerTopic;
   readonly record: RecordInBytes;
-  /** `monotonic` time at which it is given up. */
+  /** Monotonic time at which it fails with BUFFER_FULL. */
   readonly deadline: number;
-  /** It was written to this batch, last. */
+  /** Called with the batch to which the record was just appended. */
   taken(batch: ProducerBatch): void;
   refused(error: KafkaError): void;
-  /** Those who flush. */
+  /** Callbacks of pending flushes. */
   watchers: ((error: KafkaError | undefined) => void)[];
   over: boolean;
-  /** Stops listening to the caller's signal, which may live much longer. */
+  /** Removes the listener from the caller's signal, which may be long-lived. */
   forget?: () => void;
 }
 
-/** Entries are dropped from the front of the array when this many lie behind. */
+/** The array is compacted after this many entries have been consumed. */
 const COMPACT_AFTER = 1024;
 
 export class WaitingLine {
   readonly #clock: Clock;
-  /** Writes the record to a batch; undefined when there is no memory. Throws a KafkaError to refuse it. */
+  /**
+   * Appends a record to a batch. Returns undefined if no memory is available, and throws to reject the
+   * record.
+   */
   readonly #append: (topic: ProducerTopic, record: RecordInBytes) => ProducerBatch | undefined;
   #entries: Waiting[] = [];
   #head = 0;
@@ -61,7 +66,7 @@ export class WaitingLine {
     this.#arm();
   }
 
-  /** Takes records from the front while there is memory. */
+  /** Appends queued records while memory is available. */
   advance(): void {
     while (this.#head < this.#entries.length) {
       const entry = this.#entries[this.#head]!;
@@ -80,7 +85,7 @@ export class WaitingLine {
     this.#compact();
   }
 
-  /** Refuses all. */
+  /** Rejects all queued records. */
   clear(error: KafkaError): void {
     const left = this.#entries.slice(this.#head);
     this.#entries = [];
@@ -100,7 +105,7 @@ export class WaitingLine {
     }
   }
 
-  /** Deadlines rise along the line: one timer, for the first, does. */
+  /** Deadlines increase along the queue, so one timer for the head is enough. */
   #arm(): void {
     const first = this.#entries[this.#head];
     if (this.#timer !== undefined || first === undefined) return;
@@ -116,7 +121,7 @@ export class WaitingLine {
   }
 }
 
-/** The record leaves the line when `signal` is aborted. */
+/** Rejects the record when `signal` is aborted. */
 export function endWith(entry: Waiting, signal: AbortSignal): void {
   const end = (): void => refuse(entry, aborted(signal, 'send'));
   signal.addEventListener('abort', end, { once: true });

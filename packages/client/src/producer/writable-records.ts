@@ -1,15 +1,17 @@
-// A stream of records to send, as the web's WritableStream: `pipeTo`, node:stream's `pipeline` and `Writable.fromWeb` all take one, so that one kind
-// serves all; a stream of Node's own would serve only Node's.
+// Implements `writable()` as a web WritableStream, which `pipeTo()`, `pipeline()` and `Writable.fromWeb()`
+// all accept.
 //
-// Must stay true: a write is done when the record was taken, not when it was stored: back-pressure is the producer's memory. `close` waits for all; a
-// record that failed fails the stream, at the next write or at `close`.
+// Invariants:
+// - A write completes when its record is in a batch, so the producer's buffer provides the backpressure.
+// - `close()` waits for all acknowledgements.
+// - A failed record fails the stream at the next write or at `close()`.
 
 import type { AnyTopic } from '../topic.ts';
 import type { RecordGroup } from './batch/record-group.ts';
 import type { RecordSink } from './send-many.ts';
 import type { AnyRecord } from './record-bytes.ts';
 
-/** Records that may wait in the stream itself. */
+/** Number of records that the stream itself buffers. */
 const IN_STREAM = 1024;
 
 export function recordStream<Record>(

@@ -1,5 +1,3 @@
-// One byte, 1 or 0, as Java's BooleanSerializer writes it.
-
 import { presentBytes } from './present-bytes.ts';
 import type { Serde } from './serde.ts';
 
@@ -22,7 +20,7 @@ const serde: Serde<boolean> = {
   },
 };
 
-/** True or false: one byte, Java's BooleanSerializer. */
+/** A serde for booleans as one byte, compatible with Java's BooleanSerializer. */
 export function boolean(): Serde<boolean> {
   return serde;
 }

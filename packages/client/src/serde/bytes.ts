@@ -1,5 +1,3 @@
-// Bytes as they are.
-
 import type { Serde } from './serde.ts';
 import { presentBytes } from './present-bytes.ts';
 
@@ -12,7 +10,10 @@ const serde: Serde<Uint8Array> = {
   deserialize: (bytes) => presentBytes(bytes),
 };
 
-/** Bytes, not copied: what is read is a view of the fetched batch and keeps it in memory. Copy (`.slice()`) what is kept for long. */
+/**
+ * A serde for raw bytes. A consumed value is a view that keeps its whole fetch response in memory. Copy it
+ * with `new Uint8Array(value)` to keep it for long.
+ */
 export function bytes(): Serde<Uint8Array> {
   return serde;
 }

@@ -1,18 +1,23 @@
-// A serde of the application's own: Avro, Protobuf, encryption, whatever turns values into bytes.
-
 import { presentBytes } from './present-bytes.ts';
 import type { Serde } from './serde.ts';
 
+/** The definition of a custom serde, for formats such as Avro or Protobuf. */
 export interface CustomSerde<T> {
-  /** For errors and descriptions. */
+  /** The name used in error messages. */
   readonly name: string;
-  /** Bytes that are not changed afterwards. Throw to refuse the value. */
+  /** Serializes a value. The result must not be modified afterwards. Throw to reject the value. */
   serialize(value: T): Uint8Array;
-  /** `bytes` is a view of the fetched batch: copy what is kept for long. Throw to refuse them. */
+  /**
+   * Deserializes a value. `bytes` is a view of the fetch response, so copy anything that is kept for long.
+   * Throw to reject the record.
+   */
   deserialize(bytes: Uint8Array): T;
 }
 
-/** A serde for what is always there; null is dealt with by `nullable()` and `tombstones`, so neither function sees it. */
+/**
+ * Creates a serde for non-null values. Use `nullable()` or `tombstones: true` to allow null, which then never
+ * reaches your functions.
+ */
 export function custom<T>(definition: CustomSerde<T>): Serde<T> {
   const { name } = definition;
   return {

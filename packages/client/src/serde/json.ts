@@ -1,9 +1,6 @@
-// JSON as UTF-8 text, with or without a schema that checks it.
+// The JSON serde, with optional schema validation.
 //
-//   send:  value ── JSON.stringify ──> text            and with a schema: what a reader would make of the text is checked first
-//   read:  text ── JSON.parse ──> value ── schema ──> what the schema makes of it
-//
-// Must stay true: with a schema, whatever was sent through this serde can be read through it.
+// Invariants: with a schema and `check: 'both'`, every value that this serde writes can be read by it.
 
 import { decodeUtf8 } from '@moldau/protocol/text.ts';
 import { presentBytes } from './present-bytes.ts';
@@ -12,22 +9,23 @@ import { isStandardSchema, validated, type SchemaOutput, type StandardSchema } f
 
 export interface JsonOptions {
   /**
-   * When the schema is asked. `both` (default): before sending too, on the value as a reader will see it, so that a bad record never gets
-   * into the topic. `read`: only when reading; saves parsing what has just been written.
+   * When to validate. `both` also validates before sending, on the value as a consumer would parse it, which
+   * keeps invalid records out of the topic. `read` validates only when consuming, which is faster. Default:
+   * `both`.
    */
   readonly check?: 'both' | 'read';
 }
 
 /**
- * JSON text.
+ * A serde for JSON as UTF-8 text.
  *
- *     json<Order>()          the type is the program's word alone
- *     json(orderSchema)      checked by any Standard Schema v1 validator (Zod, Valibot, ArkType, …); the type is the schema's output
+ *     json<Order>()          not validated; the type is only asserted
+ *     json(orderSchema)      validated by a Standard Schema v1 library (Zod, Valibot, ArkType, …)
  *
- * A schema that changes values (a date out of text) is fine as long as JSON writes its output in the form that it reads.
- * A schema whose validation is asynchronous is refused.
- *
- * Reading fails for a document with more than 1,000,000 values or 1,000 levels of nesting, because a small compressed
+ * With a schema, the value type is the schema's output. The schema must be synchronous. It may transform
+ * values, such as text to a Date, if it also accepts the JSON form of its output.
+ * Reading fails for a document with more than 1,000,000 values or 1,000 levels of nesting, because a small
+ * compressed
  * batch could otherwise exhaust the heap. Use a custom serde for such documents.
  */
 export function json<T = unknown>(): Serde<T>;

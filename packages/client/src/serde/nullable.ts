@@ -1,8 +1,6 @@
-// A serde for what may be missing: null is null on the wire.
-
 import type { Serde } from './serde.ts';
 
-/** `inner`, and null for null: keys that may be missing, values that may be tombstones. */
+/** Wraps a serde so that it allows null, for optional keys or tombstones. */
 export function nullable<T>(inner: Serde<T>): Serde<T | null> {
   return {
     name: `nullable ${inner.name}`,

@@ -1,16 +1,16 @@
-// Numbers of a fixed size, big-endian, as Java's ShortSerializer, IntegerSerializer, LongSerializer, FloatSerializer and DoubleSerializer.
+// Fixed-size big-endian numbers, compatible with Java's serializers.
 //
-// Must stay true: a number that the size cannot carry exactly is refused, never cut; other than that many bytes is refused too. (float()
-// is the one that rounds: that is what a 32-bit float does.)
+// Invariants: a value that does not fit, or input of the wrong length, is rejected rather than truncated.
+// Only `float()` rounds.
 
 import { presentBytes } from './present-bytes.ts';
 import type { Serde } from './serde.ts';
 
-/** How one kind of number lies in bytes. */
+/** The binary layout of a number type. */
 interface NumberLayout<T> {
   readonly name: string;
   readonly size: number;
-  /** Why `value` cannot be written; undefined when it can. */
+  /** Returns the reason why `value` cannot be written, or undefined if it can. */
   refusal(value: T): string | undefined;
   write(view: DataView, value: T): void;
   read(view: DataView): T;
@@ -104,32 +104,35 @@ const doubleSerde = numberSerde<number>({
   read: (view) => view.getFloat64(0),
 });
 
-/** A 16-bit integer: 2 bytes, Java's ShortSerializer. */
+/** A serde for 16-bit integers, compatible with Java's ShortSerializer. */
 export function short(): Serde<number> {
   return shortSerde;
 }
 
-/** A 32-bit integer: 4 bytes, Java's IntegerSerializer. */
+/** A serde for 32-bit integers, compatible with Java's IntegerSerializer. */
 export function int(): Serde<number> {
   return intSerde;
 }
 
-/** A 64-bit integer as a number: 8 bytes, Java's LongSerializer. Beyond ±(2^53-1) both ways are refused: that is `bigint()`'s. */
+/**
+ * A serde for 64-bit integers as numbers, compatible with Java's LongSerializer. It rejects values beyond
+ * ±(2^53-1). Use `bigint()` for those.
+ */
 export function long(): Serde<number> {
   return longSerde;
 }
 
-/** A 64-bit integer as a bigint: 8 bytes, Java's LongSerializer. */
+/** A serde for 64-bit integers as bigints, compatible with Java's LongSerializer. */
 export function bigint(): Serde<bigint> {
   return bigintSerde;
 }
 
-/** A 32-bit float: 4 bytes, Java's FloatSerializer. Rounds to the nearest. */
+/** A serde for 32-bit floats, compatible with Java's FloatSerializer. It rounds to the nearest float. */
 export function float(): Serde<number> {
   return floatSerde;
 }
 
-/** A 64-bit float: 8 bytes, Java's DoubleSerializer. */
+/** A serde for 64-bit floats, compatible with Java's DoubleSerializer. */
 export function double(): Serde<number> {
   return doubleSerde;
 }

@@ -1,6 +1,8 @@
-// The check of every serde whose type has no null.
-
-/** `bytes`, which must not be null. @throws TypeError with what to do */
+/**
+ * Returns `bytes`, for serdes whose type excludes null.
+ *
+ * @throws TypeError if it is null
+ */
 export function presentBytes(bytes: Uint8Array | null): Uint8Array {
   if (bytes === null) {
     throw new TypeError(

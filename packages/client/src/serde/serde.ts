@@ -1,16 +1,19 @@
-// How values become bytes and bytes values.
+// The serde interface.
 //
-// Must stay true: `serialize` returns bytes that nobody changes afterwards; `deserialize` may return a view of the bytes it is given
-// (`bytes()` does), and both are synchronous: they run once a record.
+// Invariants: both methods are synchronous. Serialized bytes are never modified afterwards. A deserialized
+// value may be a view of its input.
 
-/** Turns values of type `T` into bytes and back. Throw to refuse a value: the client says which record it was. */
+/**
+ * Converts values of type `T` to and from bytes. Throw to reject a value. The client adds the record's
+ * location to the error.
+ */
 export interface Serde<T> {
-  /** For errors and descriptions: `string`, `json`, … */
+  /** The name used in error messages, such as `string` or `json`. */
   readonly name: string;
   serialize(value: T): Uint8Array | null;
-  /** `bytes` is null for a record that has none: a null key, or a tombstone. */
+  /** `bytes` is null for a null key or a tombstone. */
   deserialize(bytes: Uint8Array | null): T;
 }
 
-/** The type that a serde carries. */
+/** The value type of a serde. */
 export type Carried<S> = S extends Serde<infer T> ? T : never;

@@ -15,7 +15,7 @@ import { uuid } from './uuid.ts';
 const hex = (data: Uint8Array | null): string => Buffer.from(data ?? []).toString('hex');
 const unhex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'hex'));
 
-/** What Java's serializers of Kafka 4.3.1 write, printed by them. */
+/** The expected bytes were printed by the Java serializers of Kafka 4.3.1. */
 describe('bytes as Java writes them', () => {
   const golden: [Serde<never>, unknown, string][] = [
     [string() as Serde<never>, 'grün €𝄞', '6772c3bc6e20e282acf09d849e'],
@@ -65,7 +65,7 @@ describe('what goes in comes out', () => {
       fc.assert(
         fc.property(values, (value) => {
           const written = serde.serialize(value as never);
-          // As in a fetched batch: a view that begins somewhere.
+          // Read from a view with a non-zero byte offset, as in a fetched batch.
           const inBatch = written === null ? null : Buffer.concat([Buffer.of(9), written]).subarray(1);
           const expected: unknown = serde.name === 'json' ? JSON.parse(JSON.stringify(value)) : value;
           const back: unknown = serde.deserialize(inBatch);
@@ -130,7 +130,7 @@ describe('what is refused, and how', () => {
 });
 
 describe('json with a schema', () => {
-  /** A validator by hand: `{ total: number >= 0, at: date as text }`; reading makes a Date of `at`. */
+  /** A hand-written validator for `{ total: number >= 0, at: string }` that converts `at` to a Date. */
   const order: StandardSchema<{ total: number; at: string }, { total: number; at: Date }> = {
     '~standard': {
       version: 1,

@@ -1,18 +1,18 @@
-// The part of Standard Schema v1 that a serde needs: what Zod, Valibot, ArkType, Effect Schema and others offer under `~standard`, so that
-// any of them validates records and none is a dependency.
+// The subset of Standard Schema v1 that the JSON serde needs. Any conforming library works without being a
+// dependency.
 
-/** A validator of Standard Schema v1: https://standardschema.dev */
+/** A Standard Schema v1 validator. See https://standardschema.dev */
 export interface StandardSchema<Input = unknown, Output = Input> {
   readonly '~standard': {
     readonly version: 1;
     readonly vendor: string;
     readonly validate: (value: unknown) => SchemaResult<Output> | Promise<SchemaResult<Output>>;
-    /** For the compiler alone. */
+    /** Used only for type inference. */
     readonly types?: { readonly input: Input; readonly output: Output } | undefined;
   };
 }
 
-/** What `validate` says: the value (perhaps changed), or what is wrong with it. */
+/** The result of `validate`: the possibly transformed value, or the issues. */
 export type SchemaResult<Output> =
   | { readonly value: Output; readonly issues?: undefined }
   | { readonly issues: readonly SchemaIssue[] };
@@ -22,19 +22,20 @@ export interface SchemaIssue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
-/** What reading gives. */
+/** The output type of a schema. */
 export type SchemaOutput<S> = S extends {
   readonly '~standard': { readonly types?: { readonly output: infer Output } | undefined };
 }
   ? Output
   : never;
 
-/** How many issues an error tells; the rest is counted. */
+/** Maximum number of issues listed in an error. */
 const ISSUES_TOLD = 5;
 
 /**
- * `value` as the schema makes it.
- * @throws TypeError naming each issue with its path, or saying that the schema is asynchronous
+ * Validates a value and returns the schema's output.
+ *
+ * @throws TypeError if the value is invalid or the schema is asynchronous
  */
 export function validated<Output>(schema: StandardSchema<unknown, Output>, value: unknown): Output {
   const { vendor, validate } = schema['~standard'];
@@ -58,7 +59,7 @@ function describeIssue(issue: SchemaIssue): string {
   return path === '' ? issue.message : `${path}: ${issue.message}`;
 }
 
-/** Whether this is a schema of version 1: an object or a function (ArkType's are functions) with `~standard`. */
+/** Whether `value` is a Standard Schema v1 validator. It may be a function, as in ArkType. */
 export function isStandardSchema(value: unknown): value is StandardSchema {
   if ((typeof value !== 'object' && typeof value !== 'function') || value === null) return false;
   const standard = (value as Partial<StandardSchema>)['~standard'];

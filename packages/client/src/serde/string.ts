@@ -1,4 +1,5 @@
-// Text as UTF-8, as Java's StringSerializer writes it.
+// The built-in serdes for strings, bytes, booleans, UUIDs and numbers. Their formats match Kafka's Java
+// serializers.
 
 import { decodeUtf8 } from '@moldau/protocol/text.ts';
 import type { Serde } from './serde.ts';
@@ -8,7 +9,7 @@ const serde: Serde<string> = {
   name: 'string',
   serialize: (value) => {
     if (typeof value !== 'string') throw new TypeError(`a string is wanted, this is ${typeof value}`);
-    // Half a surrogate pair has no UTF-8: it would be stored as another character, without a word.
+    // A lone surrogate would silently be stored as U+FFFD.
     if (!value.isWellFormed())
       throw new TypeError('the text has half a surrogate pair, which UTF-8 cannot carry');
     return Buffer.from(value, 'utf8');
@@ -19,7 +20,10 @@ const serde: Serde<string> = {
   },
 };
 
-/** Text as UTF-8. Bytes that are no UTF-8 are read as U+FFFD, as Java does; text with half a surrogate pair is refused. */
+/**
+ * A serde for UTF-8 text, compatible with Java's StringSerializer. Invalid UTF-8 is read as U+FFFD. A string
+ * with a lone surrogate is rejected.
+ */
 export function string(): Serde<string> {
   return serde;
 }

@@ -1,5 +1,3 @@
-// A UUID as its 36 characters of text, as Java's UUIDSerializer writes it. (The 16 bytes themselves would be `bytes()`.)
-
 import { decodeUtf8 } from '@moldau/protocol/text.ts';
 import { presentBytes } from './present-bytes.ts';
 import type { Serde } from './serde.ts';
@@ -22,7 +20,10 @@ function checked(text: string): string {
   return text.toLowerCase();
 }
 
-/** A UUID as text, such as `crypto.randomUUID()` gives; in small letters both ways, as Java's `UUID.toString()`. */
+/**
+ * A serde for UUIDs as 36 characters of text, compatible with Java's UUIDSerializer. It converts to lower
+ * case in both directions.
+ */
 export function uuid(): Serde<string> {
   return serde;
 }

@@ -1,15 +1,15 @@
-// What became of acquired records, on its way to the broker: single offsets become ranges.
+// Collects the acknowledgements of acquired records and encodes them as offset ranges.
 //
-//   5 accept, 6 accept, 7 gap, 8 release   ──>   [5..8: 1 1 0 2]        offsets that follow each other share a batch
-//   5 accept, 6 accept, 9 accept           ──>   [5..6: 1] [9..9: 1]    one type for all when they are alike
+//   5 accept, 6 accept, 7 gap, 8 release   ──>   [5..8: 1 1 0 2]        consecutive offsets share a batch
+//   5 accept, 6 accept, 9 accept           ──>   [5..6: 1] [9..9: 1]    equal types collapse into one
 //
-// Must stay true: an offset is told once at most until it is acquired again; only what `add` was told is sent.
+// Invariants: the batches contain exactly the added offsets, each once.
 
 import type { AcknowledgementBatch } from '@moldau/protocol/generated/share-fetch.ts';
 
-/** Kafka's numbers (KIP-932, renew KIP-1222). */
+/** The wire values of the acknowledge types (KIP-932; renew is KIP-1222). */
 export const ACKNOWLEDGE = {
-  /** There is no record at this offset (a marker, or compacted away). */
+  /** The offset has no record, because it is a marker or was compacted. */
   gap: 0,
   accept: 1,
   release: 2,
@@ -19,7 +19,7 @@ export const ACKNOWLEDGE = {
 
 export type Acknowledgement = keyof typeof ACKNOWLEDGE;
 
-/** Of one partition. */
+/** The pending acknowledgements of one partition. */
 export class Acknowledgements {
   readonly #types = new Map<number, number>();
 
@@ -35,7 +35,7 @@ export class Acknowledgements {
     return [...this.#types.keys()].sort((a, b) => a - b);
   }
 
-  /** A later word about the same offset counts: a record that was to be renewed may be accepted meanwhile. */
+  /** Adds an acknowledgement. It replaces an earlier one for the same offset, such as a renewal. */
   add(offset: number, acknowledgement: Acknowledgement): void {
     this.#types.set(offset, ACKNOWLEDGE[acknowledgement]);
   }

@@ -1,5 +1,5 @@
-// Records out of a ShareFetch answer. The broker sends whole batches and says beside them which offsets the member has acquired; only those are
-// its business. An acquired offset without a record (a transaction's marker, or compacted away) is a gap, which is acknowledged as such.
+// Extracts the acquired records from a ShareFetch response. The broker sends whole batches plus the ranges
+// that this member acquired. An acquired offset without a record is acknowledged as a gap.
 
 import {
   RECORD_BATCH_OVERHEAD,
@@ -16,7 +16,7 @@ import { LazyHeaders, NO_HEADERS } from '../consumer/fetch/lazy-headers.ts';
 import { clientError } from '../errors/kafka-error.ts';
 import type { Headers } from '../record.ts';
 
-/** A record with its bytes, not yet what the topic's serdes make of them. */
+/** An acquired record before deserialization. */
 export interface AcquiredBytes {
   readonly offset: number;
   readonly timestamp: number;
@@ -27,12 +27,13 @@ export interface AcquiredBytes {
   readonly deliveryCount: number;
 }
 
-/** More offsets are not acquired at once: a broker locks some thousands of a partition at most. */
+/** A sanity limit. A broker locks at most a few thousand records per partition. */
 const MOST_ACQUIRED = 1_000_000;
 
 /**
- * In order of offsets. `gap` is told of acquired offsets without a record.
- * @throws KafkaError PROTOCOL_ERROR when the bytes are damaged, or what is acquired makes no sense
+ * Returns the acquired records in offset order, and calls `onGap` for acquired offsets without a record.
+ *
+ * @throws KafkaError PROTOCOL_ERROR if a batch is corrupt or the ranges are implausibly large
  */
 export function acquiredRecords(
   bytes: Uint8Array,
@@ -48,7 +49,7 @@ export function acquiredRecords(
     throw clientError('PROTOCOL_ERROR', `the broker says that ${count} records were acquired at once`);
   const records: AcquiredBytes[] = [];
   let range = 0;
-  /** The next acquired offset that has not been told. */
+  /** The next acquired offset to account for. */
   let expected = ranges[0]?.firstOffset ?? Infinity;
   const advance = (to: number): void => {
     while (range < ranges.length && expected < to) {

@@ -1,7 +1,7 @@
-// A share group assigns partitions by the ids of their topics: their names are looked up, again and again until all are known.
+// Resolves the topic ids of a share group assignment to names, retrying until all are known.
 //
-// Must stay true: a partition whose topic is not known yet (it was made a moment ago, or made anew under its name) is not forgotten; only the latest
-// assignment counts.
+// Invariants: a partition of a new or recreated topic is retried, never dropped. Only the latest assignment
+// is used.
 
 import { uuidToString } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
@@ -14,12 +14,12 @@ import type { NamedPartition } from './share-fetching.ts';
 import type { SharePartition } from './share-session.ts';
 
 export interface AssignedTopicsEvents {
-  /** All partitions of the assignment whose topics are known. */
+  /** Called with the assigned partitions whose topic names are known. */
   named(partitions: readonly NamedPartition[]): void;
   failed(error: KafkaError): void;
 }
 
-/** ms between two looks while something is not known. */
+/** Retry interval while a topic is unknown. */
 const LOOK_AGAIN = 2_000;
 
 export class AssignedTopics {
@@ -28,7 +28,7 @@ export class AssignedTopics {
   readonly #events: AssignedTopicsEvents;
   #looks = 0;
   #timer: Timer | undefined;
-  /** That a subscribed topic is missing, or why topics are not known. */
+  /** The missing-topic error or the last lookup error, if any. */
   trouble: KafkaError | undefined;
 
   constructor(cluster: Cluster, topics: readonly string[], events: AssignedTopicsEvents) {
@@ -51,7 +51,7 @@ export class AssignedTopics {
     this.#timer?.cancel();
     let complete = false;
     try {
-      // An assignment changes when a topic comes or goes, and what is known of it is from before.
+      // A new assignment often means that a topic was created or deleted, so the cache may be stale.
       if (look > 1) await this.#cluster.refreshMetadata('a share group assigned anew');
       const known = await this.#cluster.topics(this.#topics, { allowMissing: true });
       if (look !== this.#looks) return;

@@ -1,11 +1,13 @@
-// An acquired record as the application gets it: what the topic's serdes make of its bytes.
-
 import { DeserializationError } from '../consumer/deserialization-error.ts';
 import type { Serde } from '../serde/serde.ts';
 import type { Held } from './held-records.ts';
 import { AcquiredRecord, type Acknowledge } from './share-record.ts';
 
-/** @throws DeserializationError */
+/**
+ * Deserializes an acquired record for the application.
+ *
+ * @throws DeserializationError
+ */
 export function decodeHeld(
   held: Held,
   serdes: { readonly key: Serde<unknown>; readonly value: Serde<unknown> },

@@ -1,7 +1,7 @@
-// The records that are this member's: acquired, buffered or with the application, and not acknowledged. They bound what is fetched, and say which
-// may still be handed out.
+// Tracks the records that this member has acquired and not yet acknowledged. Their count limits fetching.
 //
-// Must stay true: a record whose lock has run out is never handed to the application (it may be another member's), and counts no more.
+// Invariants: a record whose acquisition lock has expired is dropped and never delivered, because another
+// member may have it.
 
 import type { AcquiredBytes } from './acquired-records.ts';
 import type { ShareBroker } from './share-broker.ts';
@@ -12,11 +12,11 @@ export interface Held {
   readonly partition: SharePartition;
   readonly broker: ShareBroker;
   readonly bytes: AcquiredBytes;
-  /** Monotonic ms. */
+  /** Monotonic time at which the acquisition lock expires, in ms. */
   lockedUntil: number;
 }
 
-/** The part of a lock that is not relied on: the broker's clock began earlier. */
+/** Fraction of the lock duration kept as a safety margin, because the lock started earlier on the broker. */
 const MARGIN = 0.05;
 
 export class HeldRecords {
@@ -24,12 +24,12 @@ export class HeldRecords {
   #waiting: Held[] = [];
   #next = 0;
 
-  /** Acquired and not acknowledged. */
+  /** Number of acquired, unacknowledged records. */
   get size(): number {
     return this.#held.size;
   }
 
-  /** Of these, not yet handed out. */
+  /** Number of records not yet delivered. */
   get waiting(): number {
     return this.#waiting.length - this.#next;
   }
@@ -46,7 +46,7 @@ export class HeldRecords {
     }
   }
 
-  /** The next one whose lock still holds; undefined when there is none. */
+  /** Returns the next record whose lock is still valid, if any. */
   take(now: number): Held | undefined {
     while (this.#next < this.#waiting.length) {
       const held = this.#waiting[this.#next++]!;
@@ -68,7 +68,7 @@ export class HeldRecords {
     }
   }
 
-  /** Forgets those whose locks have run out. */
+  /** Drops the records whose locks have expired. */
   expire(now: number): void {
     for (const [key, held] of this.#held) if (held.lockedUntil <= now) this.#held.delete(key);
   }

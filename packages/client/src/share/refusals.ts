@@ -1,16 +1,16 @@
-// Brokers and partitions that do not answer as they should: each is asked again after a while that grows, and none of the others waits for it.
+// Tracks the retry backoff of each failing broker or partition, so that one does not delay the others.
 
 import type { Cluster } from '../cluster/cluster.ts';
 import { backoff } from '../connection/backoff.ts';
 import type { KafkaError } from '../errors/kafka-error.ts';
 
-/** As many in a row are told as `stalled`. */
+/** Consecutive failures after which the consumer is `stalled`. */
 const STALLED_FROM = 3;
 
 interface Refusal {
   readonly count: number;
   readonly error: KafkaError;
-  /** Monotonic ms. */
+  /** Monotonic time at which the backoff ends, in ms. */
   readonly until: number;
 }
 
@@ -22,7 +22,7 @@ export class Refusals<Key> {
     this.#cluster = cluster;
   }
 
-  /** ms until it is to be asked again. */
+  /** Records a failure. Returns the backoff in ms. */
   refused(by: Key, error: KafkaError): number {
     const { clock, random, retryBackoff } = this.#cluster;
     const count = (this.#refusals.get(by)?.count ?? 0) + 1;
@@ -35,13 +35,12 @@ export class Refusals<Key> {
     this.#refusals.delete(by);
   }
 
-  /** Whether it is not to be asked yet. */
   rests(by: Key, now: number): boolean {
     const refusal = this.#refusals.get(by);
     return refusal !== undefined && now < refusal.until;
   }
 
-  /** What goes on being refused, and why; undefined: nothing. */
+  /** The error of a key that keeps failing, or undefined if there is none. */
   get trouble(): KafkaError | undefined {
     return this.#refusals.values().find(({ count }) => count >= STALLED_FROM)?.error;
   }

@@ -1,9 +1,13 @@
-// Everything that goes between this member and one broker: fetches, with acknowledgements on top, one request at a time as share sessions want it.
+// Sends ShareFetch and ShareAcknowledge requests to one broker. Acknowledgements are piggybacked on fetches
+// where possible.
 //
-//   acknowledged records ──> pending ──┬── a fetch is due ──> ShareFetch with them
-//                                      └── none is, or a renewal ──> ShareAcknowledge
+//   acknowledged records ──> pending ──┬── a fetch is due ───────────> ShareFetch
+//                                      └── no fetch, or a renewal ──> ShareAcknowledge
 //
-// Must stay true: one request is under way at most; every acknowledgement gets exactly one result; a request that failed takes its session with it.
+// Invariants:
+// - At most one request is in flight, as share sessions require.
+// - Every acknowledgement gets exactly one result.
+// - A failed request resets the session.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -25,17 +29,17 @@ import { Acknowledgements, type Acknowledgement } from './acknowledgements.ts';
 import type { ShareSettings } from './share-options.ts';
 import { sharePartitionKey, ShareSession, type SharePartition } from './share-session.ts';
 
-/** What a fetch brought of one partition. */
+/** One partition's data from a ShareFetch response. */
 export interface FetchedShare extends SharePartition {
   readonly data: PartitionData;
-  /** ms: how long the records are this member's. */
+  /** Duration of the acquisition lock, in ms. */
   readonly lock: number;
 }
 
-/** What became of acknowledgements of one partition. */
+/** The result of one partition's acknowledgements. */
 export interface AcknowledgedShare extends SharePartition {
   readonly offsets: readonly number[];
-  /** ms that renewed locks last. */
+  /** Duration of renewed locks, in ms. */
   readonly lock: number;
   readonly error: KafkaError | undefined;
 }
@@ -49,7 +53,7 @@ interface Pending {
   readonly acknowledgements: Acknowledgements;
 }
 
-/** A share session ends with its connection: all requests of one go over one lane, which is this consumer's alone. */
+/** A share session is bound to its connection, so all requests use the consumer's dedicated connection. */
 export interface ShareBrokerSettings extends ShareSettings {
   readonly lane: NumberedLane;
 }
@@ -80,12 +84,12 @@ export class ShareBroker {
     this.#acknowledged = acknowledged;
   }
 
-  /** A request is under way. */
+  /** Whether a request is in flight. */
   get busy(): boolean {
     return this.#busy;
   }
 
-  /** The request under way has acknowledgements in it. */
+  /** Whether the in-flight request carries acknowledgements. */
   get acknowledging(): boolean {
     return this.#acknowledging;
   }
@@ -106,7 +110,11 @@ export class ShareBroker {
     pending.acknowledgements.add(offset, acknowledgement);
   }
 
-  /** Fetches these partitions, with all pending acknowledgements. @throws KafkaError when the broker could not be asked, or refuses */
+  /**
+   * Fetches these partitions and sends all pending acknowledgements.
+   *
+   * @throws KafkaError if the request fails
+   */
   async fetch(wanted: readonly SharePartition[], maxRecords: number): Promise<readonly FetchedShare[]> {
     this.#failWithoutSession();
     const request = this.#session.fetch(wanted);
@@ -141,7 +149,7 @@ export class ShareBroker {
     this.#tell(sent, lock, (partition) => {
       const part = parts.find((one) => sharePartitionKey(one) === sharePartitionKey(partition));
       return {
-        // Acknowledgements that the answer does not mention were not taken.
+        // Acknowledgements that the response omits count as failed.
         errorCode: part === undefined ? ErrorCode.INVALID_RECORD_STATE : part.data.acknowledgeErrorCode,
         message: part?.data.acknowledgeErrorMessage ?? null,
       };
@@ -149,7 +157,10 @@ export class ShareBroker {
     return parts;
   }
 
-  /** Sends all pending acknowledgements by themselves. Their results tell of failures; only a failure of the whole request is thrown. */
+  /**
+   * Sends the pending acknowledgements without a fetch. Partition errors go to the callback. Only a failed
+   * request throws.
+   */
   async acknowledge(close = false): Promise<void> {
     this.#failWithoutSession();
     if (this.#session.isNew) return;
@@ -176,7 +187,7 @@ export class ShareBroker {
     try {
       answer = (await this.#ask(sent, request)).message;
     } catch (error) {
-      // A broker before Kafka 4.2 cannot renew: the acknowledgements have failed, the consumer goes on.
+      // Brokers before Kafka 4.2 cannot renew locks. These acknowledgements fail, but the consumer continues.
       if (renews && error instanceof KafkaError && error.code === 'UNSUPPORTED_BY_BROKER') return;
       throw error;
     }
@@ -197,7 +208,7 @@ export class ShareBroker {
     if (close) this.#session.failed();
   }
 
-  /** Nothing more will be sent: what is pending is not known to the broker. */
+  /** Fails all pending acknowledgements without sending them. */
   abandon(error: KafkaError): void {
     this.#fail(this.#takePending(), error);
     this.#session.failed();
@@ -209,7 +220,9 @@ export class ShareBroker {
     return taken;
   }
 
-  /** The records of a session that is gone are another member's already, or will be. */
+  /**
+   * Fails pending acknowledgements if their session is gone, because the broker has released those records.
+   */
   #failWithoutSession(): void {
     if (!this.#session.isNew || this.#pending.size === 0) return;
     this.#fail(

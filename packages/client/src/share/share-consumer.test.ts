@@ -1,4 +1,5 @@
-// A share consumer against leaders that lose answers, forget sessions and move: every record is handed out, and every acknowledgement has one true result.
+// Tests a share consumer against leaders that lose responses, lose sessions and move. Every record must be
+// delivered, and every acknowledgement must get one correct result.
 
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
@@ -47,13 +48,13 @@ const HEARTBEAT = { request: shareGroupHeartbeatRequest, response: shareGroupHea
 
 type Batches = ShareFetchRequest['topics'][number]['partitions'][number]['acknowledgementBatches'];
 
-/** What the group knows of one partition: each offset is available, acquired, or done. */
+/** A model share partition in which each offset is available, acquired or accepted. */
 class SharedPartition {
   readonly accepted: number[] = [];
   readonly #acquired = new Set<number>();
   /**
-   * Called before each request. `lose`: nothing is done and the connection breaks; `lose-after`: it is done. `silent`: nothing is done, and the answer says
-   * nothing of it. A number: the error of the whole request.
+   * Chooses a fault for a request: a top-level error code, `lose` (disconnect before processing),
+   * `lose-after` (disconnect after processing) or `silent` (an empty response).
    */
   trouble: (withAcknowledgements: boolean) => number | 'lose' | 'lose-after' | 'silent' | undefined = () =>
     undefined;
@@ -84,7 +85,7 @@ class SharedPartition {
           if (trouble !== 'lose') this.#settle(batches);
           if (trouble !== undefined) {
             connection.destroy();
-            // The session went with its connection, and its locks with it.
+            // Closing the connection ends the session and releases its locks.
             this.#acquired.clear();
             return undefined;
           }
@@ -170,7 +171,7 @@ interface Story {
   readonly client: OpenCluster;
   readonly partition: ScriptedPartition;
   readonly shared: SharedPartition;
-  /** From now on no broker answers. */
+  /** Makes all brokers stop responding. */
   silence(): void;
 }
 
@@ -193,7 +194,7 @@ function story(name: string, tell: (story: Story) => Promise<void>): void {
   );
 }
 
-/** Reads and accepts until `count` different records were seen; what each acknowledgement came to. */
+/** Accepts records until `count` distinct ones were seen. Returns them and the acknowledgement results. */
 async function work(
   { client, world }: Story,
   count: number,
@@ -384,7 +385,7 @@ void describe('over a long run, a share consumer', () => {
     assert.equal((await next).done, true);
     assert.equal(listeners(), before);
     await at.client.close();
-    // What the scripted brokers and the network still do.
+    // Let the scripted brokers and the network finish.
     await at.world.sleep(1_000);
     assert.equal(at.world.scheduler.clock.pending, 0);
   });

@@ -1,13 +1,17 @@
-// A member of a share group (KIP-932): many members process the records of a partition, each record is acknowledged by itself.
+// The share consumer (KIP-932). Several members process one partition, and each record is acknowledged
+// individually.
 //
-//   ShareMembership ──assigned──> which partitions ──┐
-//                                                    v
-//   ShareBroker (one a leader) ──fetched──> HeldRecords ──> for await / batches()
-//        ^                                                        │
-//        └────────────── accept, release, reject, renew ──────────┘
+//   ShareMembership ──assignment──> ShareFetcher
+//                                        │
+//                                        v
+//   ShareBrokerSession (one per leader) ──fetched──> HeldRecords ──> for await / batches()
+//        ^                                                                 │
+//        └──────────────────── accept, release, reject, renew ─────────────┘
 //
-// Must stay true: heartbeats never depend on the application; nothing is fetched beyond `maxRecords` held; every acknowledgement is sent within
-// its linger or with the next fetch, and its result is told.
+// Invariants:
+// - Heartbeats do not depend on the application.
+// - Fetching stops while `maxRecords` records are held.
+// - Every acknowledgement is sent within its linger time or with the next fetch, and its result is reported.
 
 import { waitAtMost, type CloseOptions } from '../cluster/close-options.ts';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -33,7 +37,7 @@ import { TracedRecords } from './traced-records.ts';
 
 export type ShareConsumerStatus =
   | { readonly state: 'idle' | 'joining' | 'running' | 'closed' }
-  /** It tries again by itself; `why` says what is in the way. */
+  /** The consumer is retrying. `reason` describes the cause. */
   | { readonly state: 'stalled'; readonly why: string; readonly error: KafkaError }
   | { readonly state: 'failed'; readonly error: KafkaError };
 
@@ -41,26 +45,33 @@ export interface ShareConsumer<T extends AnyTopic | string = AnyTopic | string>
   extends AsyncIterable<ShareRecordsOf<T>>, AsyncDisposable {
   readonly status: ShareConsumerStatus;
   readonly memberId: string;
-  /** The partitions that the group has this member read. Others may read them too. */
+  /** The partitions assigned to this member. Other members may share them. */
   readonly assignment: readonly TopicPartition[];
   /**
-   * The records that are there, as arrays; waits for some. With implicit acknowledgement all of an array are accepted when the next is asked for.
-   * An array has `maxRecords` records at most.
+   * Iterates over arrays of up to `maxRecords` records, waiting while none are available. With implicit
+   * acknowledgement, an array is accepted when the next one is requested.
    */
   batches(): AsyncIterableIterator<readonly ShareRecordsOf<T>[], undefined>;
   /**
-   * Sends all acknowledgements now and resolves with what became of them. With implicit acknowledgement the record in hand is not among them until
-   * `accept` was called or the next one asked for.
+   * Sends all pending acknowledgements now and resolves with their results. With implicit acknowledgement,
+   * the current record is included only if `accept()` was called.
    */
   commit(): Promise<readonly AcknowledgeResult[]>;
-  /** Sends what was acknowledged, gives back what was not, leaves the group; within `timeout` ms. */
+  /**
+   * Sends pending acknowledgements, releases unacknowledged records and leaves the group, within `timeout`
+   * ms.
+   */
   close(options?: CloseOptions): Promise<void>;
 }
 
-/** What the last acknowledgements may take of the time to close: the rest is for leaving the group. */
+/** Fraction of the close timeout for the final acknowledgements. The rest is for leaving the group. */
 const OF_ACKNOWLEDGEMENTS = 3 / 4;
 
-/** Joins the group when records are first asked for. @throws KafkaError INVALID_ARGUMENT */
+/**
+ * Creates a share consumer. It joins the group on the first read.
+ *
+ * @throws KafkaError INVALID_ARGUMENT if an option is invalid
+ */
 export function createShareConsumer<T extends AnyTopic | string>(
   cluster: Cluster,
   options: ShareConsumerOptions<T>,
@@ -151,7 +162,7 @@ class ShareGroupConsumer {
     this.#wakeAll();
     this.#topics.close();
     this.#traced.endAll();
-    // Both may live much longer than this consumer.
+    // Both signals may outlive this consumer.
     this.#signal?.removeEventListener('abort', this.#end);
     this.#cluster.closed.removeEventListener('abort', this.#end);
     await within(OF_ACKNOWLEDGEMENTS, this.#fetching.close());
@@ -175,7 +186,7 @@ class ShareGroupConsumer {
       return { done: false, value: out(records[0]!, records) };
     };
     const end = async (): Promise<IteratorResult<Out, undefined>> => {
-      // Nobody knows whether the record in hand was processed: it is handed out again.
+      // The current records may not have been processed, so release them for redelivery.
       if (implicit) for (const record of given) if (!record.settled) record.release();
       given = [];
       return { done: true, value: undefined };
@@ -188,7 +199,11 @@ class ShareGroupConsumer {
     return iterator;
   }
 
-  /** Up to `max` records; waits for one. None: the consumer was closed. @throws KafkaError that ended the consumer, DESERIALIZATION_FAILED */
+  /**
+   * Waits for records and returns up to `max`. Returns none once the consumer is closed.
+   *
+   * @throws KafkaError if the consumer has failed, or DESERIALIZATION_FAILED
+   */
   async #take(max: number): Promise<AcquiredRecord[]> {
     this.#start();
     for (;;) {
@@ -216,7 +231,7 @@ class ShareGroupConsumer {
         if (processChannel.hasSubscribers) told = this.#traced.begin(record);
         records.push(record);
       } catch (error) {
-        // It goes back to the group, and so do those taken with it: an error must not hold up what is good.
+        // Release this record and the ones polled with it, so that other members can process them.
         this.#fetching.acknowledge(held, 'release');
         for (const record of records) record.release();
         throw error;

@@ -1,7 +1,9 @@
-// Who is asked for records, and when: the leaders of the assigned partitions, as long as there is room for more.
+// Schedules ShareFetch and ShareAcknowledge requests to the leaders of the assigned partitions.
 //
-// Must stay true: a broker is asked only when nothing is under way with it, so that acknowledgements and fetches keep the session's order; a
-// broker or partition that fails is asked again after a back-off, and the others do not wait for it; no more is fetched than fits into `maxRecords` (a broker that sends whole batches may add one).
+// Invariants:
+// - Each broker has at most one request in flight, which preserves the session's order.
+// - A failing broker or partition backs off without delaying the others.
+// - At most `maxRecords` records are held, except that a broker may round up to whole batches.
 
 import { ErrorCode, uuidToString } from '@moldau/protocol';
 import { inOnePiece } from '@moldau/protocol/records/record-pieces.ts';
@@ -19,7 +21,7 @@ import type { AcknowledgeResult, ShareSettings } from './share-options.ts';
 import { sharePartitionKey, type SharePartition } from './share-session.ts';
 
 export interface ShareFetchingEvents {
-  /** There may be records to take. */
+  /** Called when new records may be available. */
   received(): void;
   failed(error: KafkaError): void;
   acknowledged(results: readonly AcknowledgeResult[]): void;
@@ -30,12 +32,12 @@ export interface NamedPartition {
   readonly partition: SharePartition;
 }
 
-/** ms after which a full consumer looks whether locks have run out. */
+/** How often a full consumer checks for expired locks. */
 const RECHECK = 500;
-/** ms that closing may take. */
+/** Maximum time that closing waits for in-flight requests. */
 const CLOSE_TIMEOUT = 5_000;
 
-/** Nothing more can be had: the consumer ends. */
+/** Errors that fail the consumer. */
 const FATAL: ReadonlySet<string> = new Set([
   'GROUP_AUTHORIZATION_FAILED',
   'TOPIC_AUTHORIZATION_FAILED',
@@ -63,11 +65,11 @@ export class ShareFetching {
   readonly #topics = new Map<string, string>();
   #assigned: readonly NamedPartition[] = [];
   readonly #brokerRefusals: Refusals<number>;
-  /** By `sharePartitionKey`. */
+  /** Keyed by `sharePartitionKey`. */
   readonly #partitionRefusals: Refusals<string>;
   #timers = new Set<Timer>();
   #rechecking = false;
-  /** When acknowledgements are sent even if no fetch is due (monotonic ms). */
+  /** Monotonic time at which acknowledgements are sent even without a fetch. */
   #flushAt = Infinity;
   #idle: (() => void)[] = [];
   #collectors = new Set<AcknowledgeResult[]>();
@@ -91,11 +93,11 @@ export class ShareFetching {
     this.#brokerRefusals = new Refusals(cluster);
     this.#partitionRefusals = new Refusals(cluster);
     this.#lane = takeLane(cluster, 'fetch');
-    // A partition that had no leader may have one now.
+    // New metadata may name a leader for a leaderless partition.
     this.#unlisten = cluster.onImage(() => this.pump());
   }
 
-  /** What is in the way of some records, again and again; undefined: nothing. */
+  /** The error of a broker or partition that keeps failing, if any. */
   get trouble(): KafkaError | undefined {
     return this.#brokerRefusals.trouble ?? this.#partitionRefusals.trouble;
   }
@@ -106,7 +108,7 @@ export class ShareFetching {
     this.pump();
   }
 
-  /** Does what is to be done now. */
+  /** Sends any fetches and acknowledgements that are due. */
   pump(): void {
     if (this.#closed || this.#allBusy()) return;
     const now = this.#cluster.clock.monotonic();
@@ -116,7 +118,7 @@ export class ShareFetching {
       if (broker.busy || this.#brokerRefusals.rests(broker.id, now)) continue;
       const wanted = byLeader.get(broker.id) ?? [];
       const room = this.#room(now, Math.max(1, byLeader.size));
-      // A broker takes a renewal only by itself.
+      // A renewal cannot be combined with a fetch.
       if (
         broker.hasPending &&
         (broker.hasRenewals || ((room === 0 || wanted.length === 0) && now >= this.#flushAt))
@@ -132,7 +134,7 @@ export class ShareFetching {
     if (![...this.#brokers.values()].some(({ hasPending }) => hasPending)) this.#flushAt = Infinity;
   }
 
-  /** After a record was taken: more is fetched once there is room. Cheap, as it is called for every record. */
+  /** Fetches more once half of the buffer is free. It runs for every record, so it must be cheap. */
   taken(): void {
     if (this.#held.waiting * 2 <= this.#settings.maxRecords) this.pump();
   }
@@ -146,7 +148,7 @@ export class ShareFetching {
     }
   }
 
-  /** Resolves when everything that is pending now has a result. */
+  /** Sends all pending acknowledgements and resolves with their results. */
   async commit(): Promise<readonly AcknowledgeResult[]> {
     const results: AcknowledgeResult[] = [];
     this.#collectors.add(results);
@@ -165,7 +167,7 @@ export class ShareFetching {
     return results;
   }
 
-  /** Sends what is pending, ends all sessions. Never throws. */
+  /** Sends pending acknowledgements and closes all sessions. Never throws. */
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
@@ -180,7 +182,7 @@ export class ShareFetching {
         try {
           if (!broker.busy) await broker.acknowledge(true);
         } catch {
-          // Its locks run out by themselves.
+          // The locks expire on the broker anyway.
         }
         broker.abandon(clientError('CLOSED', 'the share consumer was closed'));
       }),
@@ -189,7 +191,7 @@ export class ShareFetching {
     this.#wakeIdle();
   }
 
-  /** Whoever becomes free pumps. */
+  /** If all brokers are busy, the next response triggers `sendRequests()`. */
   #allBusy(): boolean {
     return this.#brokers.size > 0 && this.#brokers.values().every(({ busy }) => busy);
   }
@@ -216,7 +218,10 @@ export class ShareFetching {
     return broker;
   }
 
-  /** How many records one broker may send. Fetching begins when half of what was buffered is gone: what waits here is locked. */
+  /**
+   * Returns how many records to request from each broker. Fetching waits until half of the buffer is
+   * consumed, because buffered records hold locks.
+   */
   #room(now: number, brokers: number): number {
     const { maxRecords } = this.#settings;
     if (this.#held.waiting * 2 > maxRecords) return 0;
@@ -253,7 +258,7 @@ export class ShareFetching {
   #received(broker: ShareBroker, wanted: readonly SharePartition[], parts: readonly FetchedShare[]): void {
     const now = this.#cluster.clock.monotonic();
     let moved = false;
-    // A partition without news is not in the answer.
+    // The response omits partitions that have nothing new.
     const well = new Set(wanted.map(sharePartitionKey));
     for (const { topicId, partition: number, data, lock } of parts) {
       const partition = { topicId, partition: number };
@@ -311,7 +316,7 @@ export class ShareFetching {
     try {
       await this.#cluster.refreshMetadata('share fetch');
     } catch {
-      // Tried again with the next request that fails.
+      // The next failed request triggers another refresh.
     }
     this.pump();
   }
@@ -323,7 +328,7 @@ export class ShareFetching {
     this.#later(acknowledgeLinger);
   }
 
-  /** One look is enough, however many brokers and reasons there are for it: each that is taken plans the next. */
+  /** Schedules a single check for expired locks. */
   #recheckSoon(): void {
     if (this.#rechecking) return;
     this.#rechecking = true;
@@ -331,7 +336,7 @@ export class ShareFetching {
   }
 
   #later(delay: number, then: () => void = () => {}): void {
-    // Timers may fire a little early: they would find nothing to do yet, and nobody would look again.
+    // Add 1 ms, because a timer that fired early would find nothing due and not be rearmed.
     const timer = this.#cluster.clock.setTimer(delay + 1, () => {
       this.#timers.delete(timer);
       then();
@@ -347,7 +352,7 @@ export class ShareFetching {
       this.#idle.push(resolve);
       timer = clock.setTimer(Math.max(0, deadline - clock.monotonic()), resolve);
     });
-    // It would keep the process from ending.
+    // The timer would keep the process alive.
     timer?.cancel();
   }
 

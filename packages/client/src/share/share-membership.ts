@@ -1,10 +1,10 @@
-// The member of a share group: heartbeats of its own pace, whatever the application does, and what the coordinator assigns (KIP-932).
+// Maintains share group membership (KIP-932) with heartbeats that are independent of the application.
 //
-//   joining (epoch 0) ──answer──> member (epoch n) ──heartbeat──> …          ──leave──> epoch -1
-//      ^                             │ fenced, not known: everything is lost, join again
-//      └─────────────────────────────┘
+//   joining (epoch 0) ──response──> member (epoch n) ──leave──> epoch -1
+//      ^                               │ fenced or unknown: drop the assignment and rejoin
+//      └───────────────────────────────┘
 //
-// Must stay true: heartbeats go on until `leave`; a failure that will not pass is told once, by `failed`.
+// Invariants: heartbeats continue until `leave()`. A permanent error is reported once, through `failed`.
 
 import { ErrorCode, isRetriable, uuidToString } from '@moldau/protocol';
 import {
@@ -21,7 +21,7 @@ import { KafkaError, brokerError, clientError } from '../errors/kafka-error.ts';
 import type { SharePartition } from './share-session.ts';
 
 export interface ShareMembershipEvents {
-  /** All partitions from now on. */
+  /** Called with the complete new assignment. */
   assigned(partitions: readonly SharePartition[]): void;
   failed(error: KafkaError): void;
 }
@@ -30,13 +30,13 @@ const JOIN = 0;
 const LEAVE = -1;
 const DEFAULT_INTERVAL = 5_000;
 const STALLED_FROM = 3;
-/** ms that leaving may take: nobody waits for it. */
+/** A short timeout, because the session expires anyway. */
 const LEAVE_TIMEOUT = 2_000;
 const api = { request: shareGroupHeartbeatRequest, response: shareGroupHeartbeatResponse };
 const NEEDS = 'Share groups take Kafka 4.1 or later with the feature share.version at 1.';
 
 export class ShareMembership {
-  /** The broker wants an id in Kafka's own form. */
+  /** The broker requires Kafka's base64 UUID format. */
   readonly memberId: string;
   readonly #cluster: Cluster;
   readonly #group: string;
@@ -46,7 +46,7 @@ export class ShareMembership {
   #epoch = JOIN;
   readonly #pace = new HeartbeatPace(DEFAULT_INTERVAL);
   #failures = 0;
-  /** Why the last heartbeat failed; undefined: it did not. */
+  /** The error of the last failed heartbeat. */
   #failure: KafkaError | undefined;
   #timer: Timer | undefined;
   #stopped = false;
@@ -70,7 +70,7 @@ export class ShareMembership {
     return this.#epoch;
   }
 
-  /** Why heartbeats fail, several times in a row; undefined: they do not. */
+  /** The heartbeat error after several consecutive failures, otherwise undefined. */
   get trouble(): KafkaError | undefined {
     return this.#failures >= STALLED_FROM ? this.#failure : undefined;
   }
@@ -79,7 +79,7 @@ export class ShareMembership {
     void this.#beat();
   }
 
-  /** Leaves the group and stops. Does not wait for longer than LEAVE_TIMEOUT, and never throws. */
+  /** Leaves the group and stops. Waits at most LEAVE_TIMEOUT_MS and never throws. */
   async leave(): Promise<void> {
     if (this.#stopped) return;
     this.#stopped = true;
@@ -88,7 +88,7 @@ export class ShareMembership {
     try {
       await this.#send(LEAVE, LEAVE_TIMEOUT);
     } catch {
-      // The session runs out by itself.
+      // The session expires anyway.
     }
   }
 
@@ -124,7 +124,7 @@ export class ShareMembership {
     return answer.message;
   }
 
-  /** ms until the next heartbeat. */
+  /** Handles a heartbeat response. Returns the delay until the next heartbeat, in ms. */
   #answered(answer: ShareGroupHeartbeatResponse): number {
     const { errorCode } = answer;
     if (this.#stopped) return 0;
@@ -158,7 +158,7 @@ export class ShareMembership {
     return 0;
   }
 
-  /** Brokers from Kafka 4.1 on have the requests; share groups themselves are a feature of the cluster. */
+  /** Brokers have the API since Kafka 4.1, but share groups must be enabled as a cluster feature. */
   #switchedOff(cause: KafkaError): KafkaError {
     return clientError('UNSUPPORTED_BY_BROKER', 'the brokers have share groups switched off', {
       group: this.#group,

@@ -1,50 +1,54 @@
-// The options of a share consumer.
+// Share consumer options and their defaults.
 
 import { clientError, type KafkaError } from '../errors/kafka-error.ts';
 import type { TopicPartition } from '../record.ts';
 import type { AnyTopic, Topic } from '../topic.ts';
 import type { ShareRecord } from './share-record.ts';
 
-/** The records of a topic as a share group hands them out. */
+/** The type of the records that a share consumer yields for a topic. */
 export type ShareRecordsOf<T extends AnyTopic | string> = T extends string
   ? ShareRecord<T, Uint8Array | null, Uint8Array | null>
   : T extends Topic<infer Name, infer K, infer V>
     ? ShareRecord<Name, K, V>
     : never;
 
-/** What a broker made of acknowledgements. */
+/** The result of one partition's acknowledgements. */
 export interface AcknowledgeResult extends TopicPartition {
   readonly offsets: readonly number[];
   /**
-   * undefined: the broker took them. INVALID_RECORD_STATE: the lock had run out, and the records are handed out again. Others: the same in
-   * effect, since nobody knows whether the broker took them.
+   * Undefined on success. INVALID_RECORD_STATE means that the lock had expired and the records will be
+   * redelivered. After any other error the outcome is unknown, so expect redelivery too.
    */
   readonly error: KafkaError | undefined;
 }
 
 export interface ShareConsumerOptions<T extends AnyTopic | string = AnyTopic | string> {
-  /** The share group's id. */
+  /** The share group id. */
   readonly group: string;
   readonly topics: readonly T[];
   /**
-   * `implicit` (default): a record is accepted when the next one is asked for, unless something else was said. `explicit`: the application says
-   * what becomes of each record, in any order and at any time before its lock runs out.
+   * The acknowledgement mode (`share.acknowledgement.mode`). Default: `implicit`.
+   * - `implicit`: an unacknowledged record is accepted when the next one is requested.
+   * - `explicit`: the application acknowledges each record, in any order, before its lock expires.
    */
   readonly acknowledge?: 'implicit' | 'explicit';
-  /** Told what became of acknowledgements. Must not throw. */
+  /** Called with the results of acknowledgements. Must not throw. */
   readonly onAcknowledged?: (results: readonly AcknowledgeResult[]) => void;
-  /** Records acquired and not acknowledged, at most; no more are fetched then. Default: 500. */
+  /** Maximum number of acquired, unacknowledged records. Fetching pauses at this limit. Default: 500. */
   readonly maxRecords?: number;
-  /** Bytes of one fetch, at most (one record may be larger). Default: 8 MiB. */
+  /** Maximum size of a fetch response, in bytes. A larger record is still returned. Default: 8 MiB. */
   readonly maxBytes?: number;
-  /** ms for which a broker may wait for records. Default: 500. */
+  /** Maximum time in ms that the broker waits for records. Default: 500. */
   readonly maxWait?: number;
-  /** Exactly `maxRecords` at most, instead of whole batches (KIP-1206, Kafka 4.2; ignored before). Default: false. */
+  /**
+   * Makes the broker enforce `maxRecords` exactly instead of acquiring whole batches (KIP-1206). Ignored
+   * before Kafka 4.2. Default: false.
+   */
   readonly strictLimit?: boolean;
-  /** ms for which acknowledgements may wait for company. Default: 20. */
+  /** Time in ms that acknowledgements wait so that they can be sent together. Default: 20. */
   readonly acknowledgeLinger?: number;
   readonly rack?: string;
-  /** Closes the consumer. */
+  /** Closes the consumer when aborted. */
   readonly signal?: AbortSignal;
 }
 
@@ -59,7 +63,11 @@ export interface ShareSettings {
   readonly rack: string | null;
 }
 
-/** @throws KafkaError INVALID_ARGUMENT */
+/**
+ * Validates the options and applies defaults.
+ *
+ * @throws KafkaError INVALID_ARGUMENT if an option is invalid
+ */
 export function shareSettings(options: ShareConsumerOptions): ShareSettings {
   if (typeof options.group !== 'string' || options.group === '')
     throw clientError('INVALID_ARGUMENT', '`group` names the share group');

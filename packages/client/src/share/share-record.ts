@@ -1,16 +1,17 @@
-// A record that a share group handed to this member, and what the application says became of it.
+// A record acquired by a share consumer, with its acknowledgement methods.
 //
-//   acquired ──accept──> done with, for the whole group          ──release──> handed out again, perhaps to another member
-//      │  ^   ──reject──> never handed out again
-//      └──┘ renew: the lock lasts anew (KIP-1222)
+//   acquired ──accept───> processed for the whole group
+//      │  ^  ──release──> redelivered, possibly to another member
+//      │  │  ──reject───> never redelivered
+//      └──┘ renew: extends the lock (KIP-1222)
 //
-// A record of which nothing is said goes back when its lock runs out (`lockedUntil`), with a higher delivery count.
+// An unacknowledged record is redelivered with a higher delivery count when its lock expires.
 
 import { clientError } from '../errors/kafka-error.ts';
 import type { ConsumerRecord, Headers } from '../record.ts';
 import type { Acknowledgement } from './acknowledgements.ts';
 
-/** How a record tells its consumer. */
+/** The callback through which a record acknowledges itself. */
 export type Acknowledge = (record: AcquiredRecord, acknowledgement: Acknowledgement) => void;
 
 export interface ShareRecord<Name extends string = string, K = unknown, V = unknown> extends ConsumerRecord<
@@ -18,15 +19,32 @@ export interface ShareRecord<Name extends string = string, K = unknown, V = unkn
   K,
   V
 > {
-  /** How often it has been handed out, this time included: 1 at first. */
+  /** How many times the record has been delivered, starting at 1. */
   readonly deliveryCount: number;
-  /** Processed: the group is done with it. @throws KafkaError INVALID_STATE when something was said before */
+  /**
+   * Acknowledges the record as processed.
+   *
+   * @throws KafkaError INVALID_STATE if it was already accepted, released or rejected
+   */
   accept(): void;
-  /** Not now: it is handed out again, unless it has been too often (`group.share.delivery.count.limit`). @throws KafkaError INVALID_STATE */
+  /**
+   * Releases the record for redelivery, up to `group.share.delivery.count.limit`.
+   *
+   * @throws KafkaError INVALID_STATE if it was already accepted, released or rejected
+   */
   release(): void;
-  /** Never: it cannot be processed. @throws KafkaError INVALID_STATE */
+  /**
+   * Rejects the record as unprocessable. It is not redelivered.
+   *
+   * @throws KafkaError INVALID_STATE if it was already accepted, released or rejected
+   */
   reject(): void;
-  /** Takes longer: its lock lasts anew (Kafka 4.2). Something must be said of it later. @throws KafkaError INVALID_STATE, UNSUPPORTED_BY_BROKER */
+  /**
+   * Extends the acquisition lock (KIP-1222). The record must still be acknowledged later. Before Kafka 4.2
+   * the renewal fails with UNSUPPORTED_BY_BROKER.
+   *
+   * @throws KafkaError INVALID_STATE if it was already accepted, released or rejected
+   */
   renew(): void;
 }
 
@@ -68,7 +86,7 @@ export class AcquiredRecord implements ShareRecord {
     this.#acknowledge = acknowledge;
   }
 
-  /** Whether accept, release or reject has been said. */
+  /** Whether the record was accepted, released or rejected. */
   get settled(): boolean {
     return this.#settled;
   }

@@ -7,7 +7,7 @@ const p = (partition: number): SharePartition => ({ topicId, partition });
 const numbers = (partitions: readonly SharePartition[]): string =>
   partitions.map(({ partition }) => partition).join();
 
-/** A request as `epoch +added -forgotten`. */
+/** Formats a request as `epoch +added -forgotten`. */
 function told({ epoch, added, forgotten }: ReturnType<ShareSession['fetch']>): string {
   return `${epoch} +${numbers(added)} -${numbers(forgotten)}`;
 }

@@ -1,11 +1,14 @@
-// A share session with one broker (KIP-932): the broker remembers which partitions the member reads there, so that a request names only what changes.
+// The client side of one broker's share session (KIP-932). The broker remembers the partitions, so requests
+// carry only changes.
 //
-//         ┌── failed: the broker has no such session, or nobody knows whether it got the request
+//         ┌── failed: the broker lost the session, or a request had no response
 //         v
-//   new (epoch 0) ──succeeded──> open (epoch 1, 2, …; after the largest 1 again) ──close──> final (epoch -1)
+//   new (epoch 0) ──succeeded──> open (epoch 1, 2, …, wrapping to 1) ──close──> final (epoch -1)
 //
-// Must stay true: one request at a time; the first one names all partitions and carries no acknowledgements (the broker refuses them); one after it
-// carries acknowledgements only of partitions in the session, or taken out of it by that very request.
+// Invariants:
+// - At most one request is in flight.
+// - The first request lists all partitions and has no acknowledgements, which the broker would reject.
+// - Later requests acknowledge only partitions that are in the session or that they remove.
 
 import { uuidToString } from '@moldau/protocol';
 
@@ -33,7 +36,7 @@ export class ShareSession {
   #partitions = new Map<string, SharePartition>();
   #wanted: Map<string, SharePartition> | undefined;
 
-  /** The broker has none yet (or not any more). */
+  /** Whether the next request opens a new session. */
   get isNew(): boolean {
     return this.#epoch === NEW;
   }
@@ -42,7 +45,7 @@ export class ShareSession {
     return this.#partitions.has(sharePartitionKey(partition));
   }
 
-  /** The session part of a fetch that reads these partitions. */
+  /** Returns the session fields of a fetch for these partitions. */
   fetch(wanted: readonly SharePartition[]): SessionRequest {
     const next = new Map(wanted.map((partition) => [sharePartitionKey(partition), partition]));
     this.#wanted = next;
@@ -51,13 +54,13 @@ export class ShareSession {
     return { epoch: this.#epoch, added, forgotten };
   }
 
-  /** The epoch of a request that only acknowledges. The session must be open. */
+  /** Returns the epoch for a ShareAcknowledge request. The session must be open. */
   acknowledge(): number {
     this.#wanted = undefined;
     return this.#epoch;
   }
 
-  /** The epoch that ends the session; what is acquired and not acknowledged goes back to the group. */
+  /** Returns the epoch that closes the session. The broker then releases unacknowledged records. */
   close(): number {
     this.#wanted = undefined;
     return FINAL;

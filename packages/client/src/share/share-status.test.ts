@@ -1,4 +1,4 @@
-// A share consumer that gets no records says why, and does not ask in a storm.
+// Tests that a stalled share consumer reports the reason and backs off.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -27,13 +27,13 @@ interface Story {
   readonly world: World;
   readonly cluster: ScriptedCluster;
   readonly consumer: ShareConsumer;
-  /** Of the partition, in the next answers. */
+  /** The partition error code for the next ShareFetch responses. */
   errorCode: number;
-  /** Of the group, in the next answers to heartbeats. */
+  /** The error code for the next heartbeat responses. */
   heartbeatError: number;
 }
 
-/** A group that has its only member read `t-0`, of which no records come. */
+/** Runs a test in which the only member is assigned `t-0`, which has no records. */
 function story(name: string, tell: (story: Story) => Promise<void>): void {
   void it(name, () =>
     inEachWorld(async (world) => {
@@ -68,7 +68,7 @@ function story(name: string, tell: (story: Story) => Promise<void>): void {
             void world.sleep(maxWaitMs).then(() => reply(newShareFetchResponse()));
             return undefined;
           }
-          // What is wrong is said again each time, named in the request or only in the session.
+          // Repeat the error in every response, even if the partition is only in the session.
           const partitions = [newPartitionData({ partitionIndex: 0, errorCode })];
           const { id: topicId } = cluster.topics.get('t')!;
           return newShareFetchResponse({

@@ -1,5 +1,5 @@
-// What a share consumer's records are told as to whoever listens (diagnostics/channels.ts): each is being processed from when it is handed out until something is said of
-// it, or the consumer ends.
+// Publishes `moldau.process` spans for share records. A span lasts from delivery until the record is
+// acknowledged or the consumer closes.
 
 import { processChannel, type ProcessContext } from '../diagnostics/channels.ts';
 import type { AcquiredRecord } from './share-record.ts';
@@ -12,7 +12,7 @@ export class TracedRecords {
     this.#of = of;
   }
 
-  /** Returns what is to be called when something was said of the record. */
+  /** Starts a record's span. Returns a function that ends it. */
   begin({ topic, partition, offset, key, value, headers }: AcquiredRecord): () => void {
     const context = { ...this.#of, topic, partition, offset, key, tombstone: value === null, headers };
     this.#open.add(context);

@@ -1,4 +1,4 @@
-// Stories of a consumer over a scripted cluster that keeps its group's offsets: what is handed out, and what is committed of it.
+// Runs consumer tests against a scripted cluster that stores the group's offsets.
 
 import { it } from 'node:test';
 
@@ -32,13 +32,13 @@ export interface Story {
   readonly cluster: ScriptedCluster;
   readonly partition: ScriptedPartition;
   readonly client: OpenCluster;
-  /** Offsets that were committed, one after the other. */
+  /** The committed offsets, in order. */
   readonly commits: number[];
-  /** What the next commits are answered with. */
+  /** Error codes for the next commits. */
   readonly refusals: number[];
 }
 
-/** One broker, a topic of one partition, and a group that names its partitions itself. */
+/** Defines a test with two brokers and one partition, for a consumer with a group and manual assignment. */
 export function story(name: string, tell: (story: Story) => Promise<void>): void {
   void it(name, () =>
     inEachWorld(async (world) => {

@@ -1,4 +1,5 @@
-// An exactlyOnce over partitions that a test fills, and a producer whose sends and commits a test lets fail. Everything is written down.
+// A fixture that runs `exactlyOnce()` over a fake source and producer, with injectable failures, and logs
+// every call.
 
 import assert from 'node:assert/strict';
 import { setImmediate as settled } from 'node:timers/promises';
@@ -33,10 +34,10 @@ export class FakePartition implements OwnedPartition {
 
 export class ExactlyOnceBench {
   readonly said: string[] = [];
-  /** What the source was told of committed positions; whether it commits by itself. */
+  /** The offsets reported to the source as committed. */
   readonly committed: string[] = [];
   ownCommits = true;
-  /** How often the source was asked to commit what it passed over. */
+  /** Number of idle commits. */
   idleCommits = 0;
   readonly clock = new SimulatedClock();
   readonly stop = new AbortController();
@@ -44,9 +45,9 @@ export class ExactlyOnceBench {
   readonly undecodable = new Map<KafkaError, SkippedRecord>();
   wake: () => void = () => {};
   revoke: ((partitions: readonly OwnedPartition[], deadline: AbortSignal) => Promise<void>) | undefined;
-  /** What the next transactions fail with, at their commit. */
+  /** Errors for the next commits. */
   commitFails: unknown[] = [];
-  /** What the next sends in a transaction fail with. */
+  /** Errors for the next sends. */
   sendFails: unknown[] = [];
   handler: (records: readonly ConsumerRecord[], tx: Transaction) => unknown = () => {};
   result: Promise<unknown> = Promise.resolve();

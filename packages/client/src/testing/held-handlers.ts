@@ -1,4 +1,4 @@
-// Handlers of a run that wait to be let go: for stories of what happens while records are in work.
+// Handlers that block until a test releases them.
 
 import assert from 'node:assert/strict';
 
@@ -6,14 +6,14 @@ import type { Consumer } from '../consumer/consumer-api.ts';
 import type { ProcessingContext } from '../consumer/run/run-options.ts';
 import type { World } from './scripted-broker.ts';
 
-/** The value of a record as text. */
+/** Decodes a record value as UTF-8. */
 export function text(value: unknown): string {
   return Buffer.from(value as Uint8Array).toString();
 }
 
-/** A run whose handlers wait to be let go, each by its value. */
+/** Starts a run whose handler calls are released by record value. */
 export class Handlers {
-  /** Values whose handlers were called, in order. */
+  /** The values passed to the handler, in order. */
   readonly called: string[] = [];
   readonly inWork = new Map<
     string,
@@ -44,7 +44,7 @@ export class Handlers {
     return this.inWork.get(name)!.context;
   }
 
-  /** Lets handlers return, as they come. */
+  /** Lets these handler calls return, in order. */
   async end(...names: readonly string[]): Promise<void> {
     for (const name of names) {
       const work = this.inWork.get(name);

@@ -1,8 +1,9 @@
-// A broker for transcripts: it listens in a simulated network, reads requests with the real codecs, and answers what the test says, when the
-// test says.
+// A scriptable broker on the simulated network. It decodes requests with the real codecs, and the test
+// decides what it responds and when.
 //
-//   const broker = new ScriptedBroker(world, { host: 'a', port: 9 });
-//   broker.on(METADATA, (request, version) => newMetadataResponse({ ... }));      undefined: no answer (yet)
+//   const broker = new ScriptedBroker(simulation, { host: 'a', port: 9 });
+//   broker.on(METADATA, (request, version) => newMetadataResponse({ ... }));   // undefined: respond later or
+//   never
 
 import assert from 'node:assert/strict';
 
@@ -34,7 +35,7 @@ export interface Api<Request, Response> {
   readonly response: Codec<Response>;
 }
 
-/** What came, for assertions. */
+/** A received request, for assertions. */
 export interface SeenRequest {
   readonly api: string;
   readonly version: number;
@@ -42,7 +43,7 @@ export interface SeenRequest {
   readonly message: unknown;
 }
 
-/** Sends an answer later, possibly in another version than was asked for. */
+/** Sends a delayed response, optionally in another version. */
 export type Reply<Response> = (response: Response, version?: number) => void;
 
 interface Script {
@@ -73,7 +74,7 @@ export function worldOf(seed: number): World {
   };
 }
 
-/** Runs a story for several seeds: bytes arrive in other pieces and at other times in each. */
+/** Runs a test once per seed. Each seed changes the network's chunking and timing. */
 export async function inEachWorld(
   body: (world: World) => Promise<void>,
   seeds: readonly number[] = [1, 2, 3, 4],
@@ -87,9 +88,9 @@ export async function inEachWorld(
 export class ScriptedBroker {
   readonly address: Address;
   readonly seen: SeenRequest[] = [];
-  /** Connections that are open. */
+  /** The open connections. */
   readonly connections = new Set<Connection>();
-  /** Connections there ever were. */
+  /** Total number of accepted connections. */
   accepted = 0;
   readonly #network: SimulatedNetwork;
   readonly #scripts = new Map<number, Script>();
@@ -104,7 +105,7 @@ export class ScriptedBroker {
     );
   }
 
-  /** Answers to this API from now on. */
+  /** Sets the handler for an API. */
   on<Request, Response>(
     api: Api<Request, Response>,
     answer: (
@@ -118,7 +119,7 @@ export class ScriptedBroker {
     return this;
   }
 
-  /** All APIs there is a script for, in all versions that the codecs have. */
+  /** Builds an ApiVersions response for all APIs that have a handler. */
   apiVersions(highest: Readonly<Record<number, number>> = {}): ApiVersionsResponse {
     return newApiVersionsResponse({
       apiKeys: [...this.#scripts.values()].map(({ api: { request } }) =>
@@ -141,13 +142,13 @@ export class ScriptedBroker {
     return this;
   }
 
-  /** Stops listening and cuts all connections. */
+  /** Stops listening and closes all connections. */
   async stop(): Promise<void> {
     await this.#listener?.close();
     for (const connection of this.connections) connection.destroy();
   }
 
-  /** The names of the requests that came, without those of the handshake. */
+  /** The API names of the received requests, except ApiVersions. */
   get asked(): string[] {
     return this.seen.filter(({ api }) => api !== 'ApiVersions').map(({ api }) => api);
   }

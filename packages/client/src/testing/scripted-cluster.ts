@@ -1,12 +1,12 @@
-// Brokers with topics, for transcripts of producers and consumers from end to end: real codecs, records in real batches, over the simulated network. What a
-// story is about it scripts over this, with `broker(id).on(...)`.
+// Scripted brokers with topics and real record batches, for end-to-end producer and consumer tests. Tests
+// override individual APIs with `broker(id).on(...)`.
 //
-//   const cluster = new ScriptedCluster(world, { brokers: 2 });
+//   const cluster = new ScriptedCluster(simulation, { brokers: 2 });
 //   cluster.topic('t', [{ leader: 1, epoch: 5 }]);
 //   await cluster.listen();
 //   const client = cluster.client();
 //
-// A partition's log is one list of batches, whichever broker leads it. Produce checks sequence numbers as Kafka does, as far as a story needs.
+// All brokers share each partition's log. Produce performs a simplified version of Kafka's sequence checks.
 
 import { ErrorCode, isZeroUuid, uuidEquals, ZERO_UUID } from '@moldau/protocol';
 import {
@@ -84,9 +84,9 @@ export const INIT_PRODUCER_ID = { request: initProducerIdRequest, response: init
 export const FIND_COORDINATOR = { request: findCoordinatorRequest, response: findCoordinatorResponse };
 
 export interface ScriptedClusterOptions {
-  /** Default 1. */
+  /** Number of brokers. Default: 1. */
   readonly brokers?: number;
-  /** Default: all that the codecs have. */
+  /** Limits the API versions. Default: all that the codecs support. */
   readonly release?: Release;
   readonly features?: Readonly<Record<string, number>>;
 }
@@ -108,7 +108,7 @@ export class ScriptedPartition {
     return last === undefined ? this.logStart : batchNextOffset(last, 0);
   }
 
-  /** What every record that can be read has as its value. */
+  /** The values of all records in the log. */
   get values(): string[] {
     return this.batches.flatMap((batch) => {
       const values: string[] = [];
@@ -118,14 +118,14 @@ export class ScriptedPartition {
     });
   }
 
-  /** One batch with these values, in the epoch that the partition has. */
+  /** Appends one batch with these values. */
   write(...values: readonly string[]): this {
     return this.store(
       buildBatch({ records: values.map((value) => ({ timestamp: 1, value: Buffer.from(value) })) }),
     );
   }
 
-  /** Puts a batch at the end of the log. */
+  /** Appends a batch in the current leader epoch. */
   store(batch: Uint8Array): this {
     const bytes = new Uint8Array(batch);
     const view = new DataView(bytes.buffer);
@@ -135,7 +135,7 @@ export class ScriptedPartition {
     return this;
   }
 
-  /** Cuts the log, as an unclean election does: `offset` is where a batch begins. */
+  /** Truncates the log at a batch boundary, like an unclean leader election. */
   cut(offset: number): void {
     this.batches = this.batches.filter((batch) => batchNextOffset(batch, 0) <= offset);
   }
@@ -162,7 +162,7 @@ export class ScriptedPartition {
     return { errorCode: 0, baseOffset };
   }
 
-  /** The whole log from the batch with `offset` on. */
+  /** Returns the log from the batch that contains `offset`. */
   from(offset: number): Uint8Array {
     return Buffer.concat(this.batches.filter((batch) => batchNextOffset(batch, 0) > offset));
   }
@@ -172,7 +172,7 @@ export class ScriptedCluster {
   readonly world: World;
   readonly brokers: ScriptedBroker[];
   readonly topics = new Map<string, { readonly id: Uint8Array; readonly partitions: ScriptedPartition[] }>();
-  /** Who coordinates everything. */
+  /** Id of the broker that coordinates all groups and transactions. */
   coordinator = 1;
   producerIds = 100;
   features: Readonly<Record<string, number>>;
@@ -222,7 +222,7 @@ export class ScriptedCluster {
     });
   }
 
-  /** All requests of this API, of all brokers, in order of brokers. */
+  /** Returns all requests of one API, ordered by broker. */
   asked(api: string): SeenRequest[] {
     return this.brokers.flatMap(({ seen }) => seen.filter((one) => one.api === api));
   }
@@ -233,7 +233,7 @@ export class ScriptedCluster {
     return undefined;
   }
 
-  /** What Metadata says. */
+  /** Builds a Metadata response. */
   metadata(names: readonly string[] | undefined): ReturnType<typeof newMetadataResponse> {
     return newMetadataResponse({
       brokers: this.brokers.map(({ address: { host, port } }, index) =>
@@ -256,7 +256,7 @@ export class ScriptedCluster {
     });
   }
 
-  /** What broker `id` answers to a fetch; `each` may change what it says of a partition. */
+  /** Builds broker `id`'s Fetch response. `transform` can modify each partition's data. */
   fetch(
     id: number,
     request: FetchRequest,
@@ -312,7 +312,7 @@ export class ScriptedCluster {
           ),
         });
         if (this.#knows(apiVersionsRequest.apiKey, version)) return known;
-        // A broker that does not know the version of the question answers in version 0.
+        // A broker responds in version 0 to an ApiVersions version that it does not support.
         known.errorCode = ErrorCode.UNSUPPORTED_VERSION;
         reply(known, 0);
         return undefined;
@@ -376,7 +376,7 @@ export class ScriptedCluster {
   }
 }
 
-/** Whether a broker would answer at once. */
+/** Whether the response has records or errors, so that a broker would send it immediately. */
 export function hasNews({ responses }: FetchResponse): boolean {
   return responses.some(({ partitions }) =>
     partitions.some(({ errorCode, records }) => errorCode !== 0 || inOnePiece(records).length > 0),

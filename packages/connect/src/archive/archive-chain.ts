@@ -1,16 +1,15 @@
-// Records which offsets of a partition an archive has, as a chain of small commit files ("links").
-//
+// Records which offsets of a partition an archive contains, as a chain of small commit files ("links").
 //     _moldau/clicks/0/00000000000000000000.json   { next: 5000, files: [...] }
 //     _moldau/clicks/0/00000000000000005000.json   { next: 9300, files: [...] }
 //                      ^ the `next` of the previous link
+// A worker uploads its files as drafts, which readers do not see. It then creates the link, which commits the
+// drafts, and renames them. If the worker dies before the renames, the partition's next owner completes them.
 //
-// A worker uploads its files as drafts, which readers do not see. It then creates the link, which commits them, and
-// renames them. If it dies before the renames, the partition's next owner completes them.
-//
-// Invariants: the store lets only one worker create a link, so a zombie worker cannot publish the same records
-// again. Old links are deleted, so a worker also checks that no newer link exists. A link that is read from the
-// store is untrusted: anything that can write into the archive can forge one. It never moves a file out of the
-// archive or into it.
+// Invariants:
+// - The store lets only one worker create a link, so a zombie worker cannot publish the same records again.
+//   Old links are deleted, so a worker also checks that no newer link exists.
+// - A link that is read from the store is untrusted, because anything that can write into the archive can
+//   forge one. A link never moves a file out of the archive or into it.
 
 import type { TopicPartition } from '@moldau/client';
 import { ConnectorFailure, ReadAgain } from '../connector.ts';
@@ -45,7 +44,7 @@ export class ArchiveChain {
     this.#directory = `_moldau/${topic}/${partition}`;
   }
 
-  /** The offset after the last record in the archive, or 0 if it has none. */
+  /** The offset after the last record in the archive, or 0 if the archive is empty. */
   get position(): number {
     return this.#position;
   }
@@ -56,7 +55,8 @@ export class ArchiveChain {
     if (newest === undefined) return;
     const link = await this.#read(newest);
     await this.#store.sync?.(`${this.#directory}/${newest}`);
-    // A listing is not atomic. Only one that starts after the link exists is sure to show its drafts.
+    // A listing is not atomic. Only a listing that starts after the link exists is guaranteed to show its
+    // drafts.
     const names = await this.#store.list(this.#directory);
     await this.#rename(link, names);
     this.#position = link.next;
@@ -69,10 +69,10 @@ export class ArchiveChain {
   }
 
   /**
-   * Commits uploaded drafts as the records up to `next`, and renames them. After a failure, call it again with the
-   * same arguments.
+   * Commits uploaded drafts as the records up to `next`, and renames them. After a failure, call it again
+   * with the same arguments.
    *
-   * @throws ReadAgain if another worker has committed these offsets
+   * @throws RewindError if another worker has committed these offsets
    */
   async add(id: string, next: number, files: readonly Draft[]): Promise<void> {
     const name = `${offsetName(this.#position)}.json`;
@@ -88,7 +88,7 @@ export class ArchiveChain {
       const existing = await this.#read(name);
       if (existing.by !== id) throw new ReadAgain('another worker has written these records');
     }
-    // The store also makes a rename durable that took effect in a failed attempt, so none is skipped here.
+    // Do not skip any rename. Repeating one that took effect in a failed attempt makes it durable.
     for (const { from, to } of files) await this.#store.move(from, to);
     await this.#clean(names, name);
     this.#position = next;
@@ -111,7 +111,10 @@ export class ArchiveChain {
     }
   }
 
-  /** A file without a draft has been published. Its readers may have moved or deleted it since. */
+  /**
+   * Completes the renames of a link. A file without a draft has already been published, and its readers may
+   * have moved or deleted it since.
+   */
   async #rename(link: Link, names: readonly string[]): Promise<void> {
     for (const file of link.files)
       if (this.#isListed(file, names)) await this.#store.move(file.from, file.to);

@@ -1,4 +1,4 @@
-// From configs to paths. The expected paths are those of Confluent's S3 and HDFS sinks.
+// Tests the file paths that a config produces. The expected paths are those of Confluent's S3 and HDFS sinks.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';

@@ -1,4 +1,4 @@
-// Turns the checked configs of a file sink into the options of its writers.
+// Turns the validated config of a file sink into the options of its writers.
 
 import type { Clock, Random } from '@moldau/runtime';
 import type { ArchiveSettings } from './archive-settings.ts';
@@ -27,7 +27,11 @@ export type ArchivePlan = Pick<
 
 const DEFAULT_ROTATE_MS = 60_000;
 
-/** @param gzipLevel applies if `gzip` is set. -1 is zlib's default. */
+/**
+ * Builds the writer options.
+ *
+ * @param gzipLevel applies if `gzip` is set. -1 is zlib's default.
+ */
 export async function archivePlan(
   settings: ArchiveSettings,
   { clock, random }: { readonly clock: Clock; readonly random: Random },

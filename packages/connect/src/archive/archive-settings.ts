@@ -166,7 +166,7 @@ const ARCHIVE_WITHOUT_EFFECT = {
   'shutdown.timeout.ms': "the client's close timeout limits the shutdown",
 };
 
-/** The parts of a sink definition that the files, S3 and HDFS sinks share. */
+/** The members of a sink definition that the files, S3 and HDFS sinks share. */
 export const ARCHIVE_SINK = {
   knowsOffsets: true,
   withoutEffect: ARCHIVE_WITHOUT_EFFECT,
@@ -190,7 +190,11 @@ function hasColumns(format: ArchiveSettings['format.class']): boolean {
   return format === 'csv' || format === 'parquet' || format === 'avro';
 }
 
-/** @param given the raw config, which includes that of the converters */
+/**
+ * Validates combinations of configs.
+ *
+ * @param raw the unparsed config, including the keys of the converters
+ */
 function archiveProblems(settings: ArchiveSettings, given: GivenSettings): readonly string[] {
   const problems: string[] = [];
   const { columns, 'format.class': format, 'partitioner.class': partitioner } = settings;

@@ -1,4 +1,5 @@
-// Archives over a simulated disk: power cuts, lost answers and two workers who both think that a partition is theirs.
+// Tests archives on a simulated disk, with power failures, lost responses and two workers that both believe
+// they own a partition.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
@@ -52,7 +53,7 @@ const never = (record: SinkRecord, why: unknown): never => {
   throw new Error(`${record.offset} was refused`, { cause: why });
 };
 
-/** What a reader finds: numbers by the names of files. */
+/** Returns what a reader would find: the values in each file, by file name. */
 async function seen(disk: Disk): Promise<Record<string, number[]>> {
   const found: Record<string, number[]> = {};
   const store = new FolderStore(disk, '/archive');

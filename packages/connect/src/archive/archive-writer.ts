@@ -1,10 +1,10 @@
 // Writes the records of one partition to an archive.
 //
-//     take ──> one growing file per directory and schema ──due──> sealed: complete, synced, verified
-//     settle ──> uploaded as drafts ──> ArchiveChain.add ──> renamed: visible to readers
-//
+//     put ──> one staged file per directory and schema ──due──> sealed: complete, synced, verified
+//     flush ──> uploaded as drafts ──> ArchiveChain.add ──> renamed: visible to readers
 // Invariants:
-// - All files of a partition are sealed together, so the archive has every offset up to a point and none after it.
+// - All files of a partition are sealed together, so the archive has every offset up to a point and none
+//   after it.
 // - Only sealed files are published. They never change, so a failed upload or rename is retried in place.
 // - After any other failure the writer is unusable, and the records must be read again.
 
@@ -23,12 +23,12 @@ import {
   type TimestampExtractor,
 } from './partitioner.ts';
 
-/** When the open files of a partition are sealed. */
+/** The thresholds at which the open files of a partition are sealed. */
 export interface Rotation {
   readonly records: number;
-  /** Size of any one file, in bytes. */
+  /** Maximum size of any one file, in bytes. */
   readonly bytes: number;
-  /** Time since the first record was added, in ms. */
+  /** Maximum time since the first record was added, in ms. */
   readonly ageMs: number;
   /** Returns the wall-clock time at which files that are opened at `now` are due. */
   readonly schedule?: ((now: number) => number) | undefined;
@@ -38,11 +38,15 @@ export interface Rotation {
 
 export interface ArchiveOptions {
   readonly store: FileStore;
-  /** The local disk, which has the staging directory. */
+  /** The local disk that holds the staging directory. */
   readonly disk: Disk;
   readonly staging: string;
   readonly clock: Clock;
-  /** @throws DataError if no file can hold the record */
+  /**
+   * Returns the file format for a record.
+   *
+   * @throws DataError if no file can hold the record
+   */
   readonly formatOf: (record: SinkRecord) => FileFormat;
   readonly nulls: 'write' | 'ignore' | 'fail';
   /** Returns a globally unique id. */
@@ -85,7 +89,7 @@ export class ArchiveWriter implements PartitionWriter {
   #dueAt = Infinity;
   #scheduledAt = Infinity;
   #firstRecordTime = 0;
-  /** The offset after the last record that was taken. */
+  /** The offset after the last record that was passed to put(). */
   #next = 0;
   /** Records before this offset are in the archive, or were rejected or ignored. */
   #durable = 0;
@@ -126,7 +130,7 @@ export class ArchiveWriter implements PartitionWriter {
           await this.#seal(record.offset + 1);
         else if (this.#memory > limit) {
           await this.#write('all');
-          // What remains is metadata, which only the end of a file releases.
+          // The remaining memory holds metadata, which is released only when a file is sealed.
           if (this.#memory > limit / 2 || this.#isFull()) await this.#seal(record.offset + 1);
         }
       }
@@ -156,7 +160,7 @@ export class ArchiveWriter implements PartitionWriter {
     ]);
   }
 
-  /** Runs work that consumes buffered records, so that nothing can continue after it has failed. */
+  /** Runs work that consumes buffered records. If it fails, the writer becomes unusable. */
   async #stage(work: () => Promise<void>): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure.error;
     try {

@@ -15,7 +15,7 @@ export interface ArchiveTargetOptions extends Omit<ArchiveOptions, 'store' | 'st
   readonly closeStore?: () => Promise<void>;
 }
 
-/** Heap for records that are not encoded yet, for all partitions together. */
+/** The heap budget for records that are not encoded yet, shared by all partitions. */
 const MEMORY_BUDGET = 32 * 1024 * 1024;
 const MIN_MEMORY_PER_PARTITION = 512 * 1024;
 
@@ -28,7 +28,11 @@ export class Archive implements GatheringTarget {
     this.#options = options;
   }
 
-  /** @param signal aborted when the writer is no longer in use */
+  /**
+   * Opens the writer of a partition.
+   *
+   * @param signal aborted when the writer is no longer in use
+   */
   async openPartition(partition: TopicPartition, signal?: AbortSignal): Promise<ArchiveWriter> {
     const writer = await this.#openWriter(partition).catch(rethrowClassified);
     if (signal?.aborted !== true) this.#writers++;
@@ -45,7 +49,7 @@ export class Archive implements GatheringTarget {
         throw error;
       },
     ));
-    // A cleaner of temporary files may have removed it.
+    // A temporary-file cleaner may have removed the directory.
     await disk.makeDirectory(staging);
     const memoryLimit = (): number =>
       Math.max(MIN_MEMORY_PER_PARTITION, MEMORY_BUDGET / Math.max(1, this.#writers));
@@ -54,7 +58,7 @@ export class Archive implements GatheringTarget {
 
   async close(): Promise<void> {
     const staging = await this.#staging?.catch(() => undefined);
-    // The next connector that starts removes what is left.
+    // If this fails, the next connector that starts removes the leftovers.
     await staging?.close().catch(() => {});
     await this.#options.closeStore?.();
   }

@@ -42,7 +42,11 @@ const MAGIC = Buffer.from('Obj\u0001', 'latin1');
 /** Type names that a record must not have. */
 const RESERVED = 'null boolean int long float double bytes string record enum array map fixed error union';
 
-/** @throws DataError if Avro cannot have the table's schema */
+/**
+ * Returns the Avro file format for a table.
+ *
+ * @throws DataError if Avro cannot represent the table's schema
+ */
 export function avro({ schema, row }: Table, { codec, randomBytes }: AvroOptions): FileFormat {
   const type = storageType(schema, LIMITS);
   const metadata = {
@@ -87,7 +91,7 @@ function avroDefault({ kind, schema }: StorageType): unknown {
   return plain && kind !== 'json' && typeof schema.default === type ? schema.default : undefined;
 }
 
-/** The first branch of a union must be that of the default. */
+/** The first branch of a union must have the type of the default value. */
 function nullBranch(type: StorageType): 0 | 1 {
   return type.schema.default === undefined || avroDefault(type) === undefined ? 0 : 1;
 }

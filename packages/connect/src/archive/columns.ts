@@ -28,7 +28,11 @@ import {
 /** The schema of a file, and how a record becomes a value of that schema. */
 export interface Table {
   readonly schema: DataSchema;
-  /** @throws DataError */
+  /**
+   * Returns the row for a record.
+   *
+   * @throws DataError if a value does not fit its column
+   */
   readonly row: (record: SinkRecord) => unknown;
 }
 
@@ -99,7 +103,8 @@ function cast({ schema, value }: Data, column: DataSchema): unknown {
   }
   if (logicalTypeOf(schema)?.kind === 'decimal') return conform(column, decimalValue(schema!, value));
   const temporal = temporalTypeOf(column);
-  // Text carries the unit. A bare count of microseconds would be read as milliseconds.
+  // Convert through text, which preserves the unit. A bare count of microseconds would be read as
+  // milliseconds.
   const source = temporal !== undefined && temporalTypeOf(schema) ? temporalText(schema!, value) : value;
   if (typeof source !== 'string') return conform(column, source);
   if (column.type === 'bytes' && column.name === undefined) return fromBase64(source);

@@ -52,6 +52,7 @@ const FORMATS: Record<string, readonly [FileFormat, (bytes: Uint8Array) => Rows 
 };
 
 /**
+ * The kinds of fault:
  * - `before`: the call fails without an effect, as on a full disk.
  * - `after`: the call takes effect and then fails, as with a lost response or a failed fsync.
  * - `short`: a write silently stores only half of its bytes, or an encoder silently skips a record.
@@ -68,7 +69,7 @@ class Scenario {
   #countdown: number;
   #ids = 0;
   #powered = true;
-  /** The name of the call that got the fault. */
+  /** The name of the call into which the fault was injected. */
   injected: string | undefined;
 
   constructor(format: string, storage: string, fault: Fault, step: number) {
@@ -102,7 +103,7 @@ class Scenario {
           ours || this.#fault === 'power' || /Retriable|Incomplete|ReadAgain/.test(String(error));
         if (!expected) throw error;
         if (ours) assert.ok(!(error instanceof ReadAgain), 'a bug is not retried');
-        // The task flushes every lane when it fails or loses the partition.
+        // The task flushes every partition when it fails or loses its assignment.
         await lane.end(new AbortController().signal);
       }
       await lane.discard();
@@ -120,7 +121,7 @@ class Scenario {
     this.#powered = true;
   }
 
-  /** Readers see complete files, no record twice, and every record before the committed offset. */
+  /** Asserts that readers see complete files, no duplicates, and every record before the committed offset. */
   async #check(committed: number): Promise<void> {
     const store = this.#store(this.#disk, this.#bucket);
     const seen: unknown[] = [];
@@ -169,7 +170,7 @@ class Scenario {
       patience: {
         clock,
         random: new SeededRandom(1),
-        // After a power failure every call fails, so the task must give up.
+        // After a power failure every call fails, so the task must not retry.
         lasts: this.#fault === 'power' ? 0 : -1,
         longest: 1,
         failed: () => queueMicrotask(() => clock.advance(10)),

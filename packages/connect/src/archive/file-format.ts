@@ -5,7 +5,7 @@
 import type { SinkRecord } from '../connector.ts';
 
 export interface FileFormat {
-  /** The end of the file name, including the leading dot. */
+  /** The file name extension, including the leading dot. */
   readonly extension: string;
   begin(): FileEncoder;
 }
@@ -15,7 +15,11 @@ export interface FileEncoder {
   readonly memory: number;
   /** Number of records in the bytes that `drain` has returned so far. */
   readonly encoded: number;
-  /** @throws DataError if the format cannot hold the record exactly. The encoder is unchanged then. */
+  /**
+   * Adds a record.
+   *
+   * @throws DataError if the format cannot hold the record exactly. The encoder is then unchanged.
+   */
   add(record: SinkRecord): void;
   /**
    * Returns the next bytes of the file.

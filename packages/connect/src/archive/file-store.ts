@@ -11,12 +11,18 @@ export interface FileStore {
   upload(staged: string, to: string, bytes: number): Promise<void>;
   /** Renames a file, atomically for readers. Succeeds if the file has already been renamed. */
   move(from: string, to: string): Promise<void>;
-  /** Creates a small file atomically. Returns false if it exists. Of concurrent callers, one succeeds. */
+  /**
+   * Creates a small file atomically. Returns false if it exists. If several callers race, exactly one
+   * succeeds.
+   */
   claim(path: string, content: Uint8Array): Promise<boolean>;
-  /** Makes an earlier move or claim of `path` durable. Only a store that can show it before then needs this. */
+  /**
+   * Makes an earlier move or claim of `path` durable. Needed only if the store can expose it before it is
+   * durable.
+   */
   sync?(path: string): Promise<void>;
   read(path: string): Promise<Uint8Array>;
-  /** Returns the names in a directory, or none if the directory is missing. */
+  /** Returns the names in a directory, or an empty list if the directory is missing. */
   list(directory: string): Promise<readonly string[]>;
   /** Removes files. Missing files are ignored. */
   remove(paths: readonly string[]): Promise<void>;
@@ -25,7 +31,10 @@ export interface FileStore {
 /** System errors that a retry cannot fix. */
 const PERMANENT: ReadonlySet<unknown> = new Set(['ENAMETOOLONG', 'ENOTDIR', 'EISDIR', 'EINVAL', 'ELOOP']);
 
-/** Converts an error of a disk or an object store to a RetriableError or ConnectorFailure. Keeps any other. */
+/**
+ * Converts a disk or object store error to a RetriableError or ConnectorFailure. Returns other errors
+ * unchanged.
+ */
 export function classify(error: unknown): unknown {
   if (!(error instanceof DiskError || error instanceof ObjectStoreError)) return error;
   const systemCode = (error.cause as { code?: unknown } | undefined)?.code;
@@ -37,7 +46,9 @@ export function rethrowClassified(error: unknown): never {
   throw classify(error);
 }
 
-/** Throws unless a file has the expected size. An upload that fails this check must start from the records. */
+/**
+ * Throws unless a file has the expected size. After this failure, the file must be rebuilt from the records.
+ */
 export function checkSize(path: string, actual: number, expected: number): void {
   if (actual !== expected) throw new IncompleteFile(`${path} has ${actual} bytes instead of ${expected}.`);
 }

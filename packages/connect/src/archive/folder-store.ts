@@ -92,7 +92,7 @@ export class FolderStore implements FileStore {
   /** Creates the directory of a file, and syncs its ancestors up to the archive. */
   async #makeParent(file: string): Promise<string> {
     const directory = parentOf(file);
-    // A retention job may have removed the directory since.
+    // A retention job may have removed the directory since it was cached.
     if (this.#durable.has(directory) && (await this.#disk.exists(directory))) return directory;
     this.#durable.delete(directory);
     await this.#disk.makeDirectory(directory);

@@ -1,4 +1,5 @@
-// Files of each format, read by another library. test/connect reads them with pyarrow and fastavro too.
+// Reads files of each format with an independent library. test/connect also reads them with pyarrow and
+// fastavro.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';

@@ -1,9 +1,10 @@
-// A file in the staging directory, to which records are still being added. Readers of the archive do not see it.
+// A file in the staging directory, to which records are still being added. Readers of the archive do not see
+// it.
 //
 // Invariants:
 // - `end` resolves only if the file on disk has exactly the encoded bytes, and those hold every added record.
-// - After a failed write the encoder's bytes are gone, so the file must be discarded. Disk errors are therefore
-//   thrown as ReadAgain, and are never retried in place.
+// - After a failed write the encoded bytes are lost, so the file must be discarded. Disk errors are therefore
+//   thrown as RewindError, and are never retried in place.
 
 import { crc32 } from 'node:zlib';
 import { type Disk, DiskError, type DiskFile } from '@moldau/runtime';
@@ -41,7 +42,11 @@ export class GrowingFile {
     return this.#encoder?.memory ?? 0;
   }
 
-  /** @throws DataError if the format cannot hold the record. The file is unchanged then. */
+  /**
+   * Adds a record.
+   *
+   * @throws DataError if the format cannot hold the record. The file is then unchanged.
+   */
   add(record: SinkRecord): void {
     this.#encoder!.add(record);
     if (this.first < 0) this.first = record.offset;

@@ -28,7 +28,11 @@ export function jsonLines(options: LineOptions, style: PayloadStyle = READABLE, 
   });
 }
 
-/** Returns a string value as it is, and any other value as JSON. @throws DataError */
+/**
+ * Returns a line with a string value unchanged, or with any other value as JSON.
+ *
+ * @throws DataError if the value cannot be encoded exactly
+ */
 export function textLine({ value, valueSchema }: SinkRecord): string {
   if (typeof value === 'string') return `${wellFormed(value)}\n`;
   return value === null ? 'null\n' : `${stringifyJson(value, valueSchema)}\n`;

@@ -38,7 +38,11 @@ const BYTES_PER_CHUNK = 1000;
 const MAX_STATISTIC_LENGTH = 256;
 const UNITS = { millis: 'MILLIS', micros: 'MICROS', nanos: 'NANOS' } as const;
 
-/** @throws DataError if Parquet cannot have the table's schema */
+/**
+ * Returns the Parquet file format for a table.
+ *
+ * @throws DataError if Parquet cannot represent the table's schema
+ */
 export function parquet(table: Table, options: ParquetOptions): FileFormat {
   const { schema, row } = asStruct(table);
   const type = storageType(schema, LIMITS) as StorageType & { kind: 'struct' };
@@ -174,7 +178,7 @@ class ParquetEncoder implements FileEncoder {
     if (mode === 'end') void this.#writer.finish();
     const output = this.#output;
     const bytes = output.getBytes();
-    // The writer keeps counting file positions in `offset`. A new buffer releases the large one.
+    // The writer tracks file positions in `offset`, so the buffer can be replaced. That releases its memory.
     output.buffer = new ArrayBuffer(0);
     output.view = new DataView(output.buffer);
     output.index = 0;
@@ -190,7 +194,7 @@ class ParquetEncoder implements FileEncoder {
       ...(hasFloat(type) ? { encoding: 'PLAIN' as const } : {}),
     }));
     void this.#writer.write({ columnData, rowGroupSize: rows.length });
-    // The library keeps whole values for the statistics until it writes the footer.
+    // The library retains entire values for the statistics until it writes the footer.
     for (const { meta_data: chunk } of this.#writer.row_groups.at(-1)!.columns) {
       const { min_value: min, max_value: max } = chunk!.statistics ?? {};
       if (isLong(min) || isLong(max)) delete chunk!.statistics;

@@ -62,7 +62,7 @@ function fieldText(record: SinkRecord, path: string): string {
   throw new DataError(`A directory cannot be named after ${describeValue(value)}.`, { path: [path] });
 }
 
-/** Returns what is wrong with a `path.format`, or undefined if it is valid. */
+/** Returns the validation error of a `path.format`, or undefined if it is valid. */
 export function patternProblem(pattern: string, locale: string): string | undefined {
   const runs = (pattern.match(QUOTED_OR_LETTERS) ?? []).filter((run) => !run.startsWith("'"));
   const unknown = runs.find((run) => !LETTERS.includes(run[0]!));
@@ -143,7 +143,11 @@ export class TimeZone {
   #minute = Number.NaN;
   #offset = 0;
 
-  /** @throws RangeError if the zone is unknown */
+  /**
+   * Creates a time zone from its IANA name.
+   *
+   * @throws RangeError if the zone is unknown
+   */
   constructor(name: string) {
     this.#format = new Intl.DateTimeFormat('en', { timeZone: name, timeZoneName: 'longOffset' });
     this.#isUtc = this.#format.resolvedOptions().timeZone === 'UTC';

@@ -8,7 +8,7 @@ import { type Compatibility, formatBySchema } from './schema-columns.ts';
 
 type Typed = readonly [schema: DataSchema | undefined, value: unknown];
 
-/** Returns the CSV files that the records go to. */
+/** Returns the contents of the CSV files that the records are written to. */
 function filesOf(compatibility: Compatibility, ...records: readonly Typed[]): string[] {
   const formatOf = formatBySchema((table) => csv(table, { extension: '' }), compatibility);
   const all = records.map(([valueSchema, value]) => ({ ...sinkRecord(0, null, value), valueSchema }));

@@ -1,15 +1,17 @@
-// Where files grow before they belong to an archive: a folder for each connector at work, with a lock that falls when its process ends, however that comes.
+// The directory in which a running connector builds files before it publishes them. Each connector locks its
+// own directory. The operating system releases the lock when the process exits, even after a crash.
 //
-//     staging.dir/4c1f.../lock        held: somebody's
-//     staging.dir/9a07.../lock        free: whoever comes next removes it, with all that is in it
+//     staging.dir/4c1f.../lock        held: a running connector owns the directory
+//     staging.dir/9a07.../lock        free: the next connector that starts deletes the directory
 //
-// Must stay true: what cannot be locked is never removed; a file system without locks keeps what killed workers leave.
+// Invariants: a directory that cannot be locked is never deleted. On a file system without locks, the
+// directories of killed workers therefore remain.
 
 import type { Disk, DiskLock } from '@moldau/runtime';
 import { DiskError } from '@moldau/runtime';
 
 const LOCK = 'lock';
-/** Somebody took the folder for a dead one's before it had its lock. */
+/** These errors mean that another connector considered the new directory abandoned before we locked it. */
 const TAKEN: ReadonlySet<string> = new Set(['LOCKED', 'NOT_FOUND']);
 
 export class StagingFolder {
@@ -23,7 +25,12 @@ export class StagingFolder {
     this.#lock = lock;
   }
 
-  /** @param parent what all connectors of a machine may share. @throws DiskError */
+  /**
+   * Deletes abandoned staging directories and creates a new one.
+   *
+   * @param parent may be shared by all connectors on a machine
+   * @throws DiskError
+   */
   static async open(disk: Disk, parent: string, newId: () => string): Promise<StagingFolder> {
     await disk.makeDirectory(parent);
     for (const { name, kind } of await disk.list(parent))
@@ -59,7 +66,7 @@ async function removeDead(disk: Disk, path: string): Promise<void> {
     await disk.removeTree(path);
     await lock.release();
   } catch (error) {
-    // Somebody's, or another user's: no reason not to work.
+    // The directory is in use or belongs to another user. Neither prevents this connector from starting.
     if (!(error instanceof DiskError)) throw error;
   }
 }

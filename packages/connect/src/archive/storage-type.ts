@@ -68,7 +68,11 @@ const MAX_RECORD_COST = 32 * 1024 * 1024;
 const UUID = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i;
 const NANOS = { millis: 1_000_000n, micros: 1000n, nanos: 1n } as const;
 
-/** @throws DataError if no file can have this schema */
+/**
+ * Returns the storage type for a schema.
+ *
+ * @throws DataError if the file formats cannot represent the schema
+ */
 export function storageType(schema: DataSchema, limits: FormatLimits, depth = 0): StorageType {
   const [shape, leaves, convertPresent] = compile(schema, limits, depth);
   if (leaves > MAX_LEAVES) throw new DataError(`The schema has more than ${MAX_LEAVES} columns.`);

@@ -1,4 +1,5 @@
-// The sink `files` on a real broker: each record once, in order, whatever happens to the worker.
+// Tests the `files` sink against a real broker. It must store each record once and in order across worker
+// restarts.
 import assert from 'node:assert/strict';
 import { globSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -37,7 +38,7 @@ async function until(done: () => boolean): Promise<void> {
   while (!done()) await new Promise((resolve) => setTimeout(resolve, 10));
 }
 
-/** Names of the files that readers see, and the numbers in them, by partition and in the order of the files' names. */
+/** Returns the names of the published files and the numbers in them, ordered by file name. */
 function read(folder: string): { readonly names: string[]; readonly numbers: number[] } {
   const names = globSync('clicks/**/*.jsonl', { cwd: folder }).sort();
   const numbers = names.flatMap((name) =>

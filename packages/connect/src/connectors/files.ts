@@ -21,7 +21,7 @@ export const files = defineSink({
     const store = new FolderStore(disk, folder);
     return new Archive({
       store: () => store,
-      // The same file system, so that publishing a file is a rename.
+      // Stage on the same file system, so that publishing a file is a rename.
       stagingParent: `${folder}/_moldau/staging`,
       disk,
       clock,

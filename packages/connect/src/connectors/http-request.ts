@@ -1,22 +1,26 @@
-// A request to a target over HTTP, with what went wrong in words that name the target.
+// Sends HTTP requests to a destination, and reports failures with the destination's name and config key.
 
 import { ConnectorFailure, RetriableError } from '../connector.ts';
 import { messageOf } from '../sink/patience.ts';
 import type { Transport } from './http-transport.ts';
 
 export interface HttpTarget {
-  /** Such as `The search engine`. */
+  /** The name in error messages, such as `The search engine`. */
   readonly called: string;
-  /** The setting that says where it is. */
+  /** The config that holds the endpoint's address. */
   readonly setting: string;
-  /** ms for a whole answer. */
+  /** Timeout for receiving a complete response, in ms. */
   readonly timeout: number;
   readonly headers: Readonly<Record<string, string>>;
   /** Default: the global fetch(). */
   readonly transport?: Transport | undefined;
 }
 
-/** @throws Error that names the target when nothing answers in time */
+/**
+ * Sends a request, and resolves when the response headers have arrived.
+ *
+ * @throws RetriableError if the endpoint does not respond in time
+ */
 export async function request(
   target: HttpTarget,
   url: string,
@@ -68,12 +72,12 @@ export async function exchange(
   return { status: response.status, text: Buffer.concat(chunks, Math.min(size, maxBytes)).toString() };
 }
 
-/** Why key store, trust store and proxy configs of Java connectors are rejected. */
+/** The reasons for rejecting the keystore, truststore and proxy configs of Java connectors. */
 export const TLS_UNSUPPORTED =
   'Java key stores and client certificates cannot be used. To trust a private CA, set NODE_EXTRA_CA_CERTS to its PEM file';
 export const PROXY_UNSUPPORTED = 'set NODE_USE_ENV_PROXY=1 and HTTPS_PROXY for the worker instead';
 
-/** What to throw when nothing answers. */
+/** Creates the error for an endpoint that does not respond. */
 export function unreachable(target: HttpTarget, url: string, late: boolean, cause: unknown): Error {
   const { origin } = new URL(url);
   const why = late ? `no answer within ${target.timeout} ms` : systemReason(cause);
@@ -82,7 +86,7 @@ export function unreachable(target: HttpTarget, url: string, late: boolean, caus
   });
 }
 
-/** Credentials that are refused do not become right by waiting. */
+/** Throws a ConnectorFailure for status 401 or 403, because retrying cannot fix rejected credentials. */
 export function refuseLogin(target: HttpTarget, response: Response, settings: string): void {
   if (response.status !== 401 && response.status !== 403) return;
   throw new ConnectorFailure(
@@ -95,7 +99,7 @@ export function basicLogin(user: string | undefined, password: string | undefine
   return { authorization: `Basic ${Buffer.from(`${user}:${password ?? ''}`).toString('base64')}` };
 }
 
-/** fetch says "fetch failed", and why somewhere below. */
+/** fetch() reports only "fetch failed". The actual reason is in the error's cause. */
 function systemReason(error: unknown): string {
   return messageOf(error instanceof Error && error.cause instanceof Error ? error.cause : error);
 }

@@ -46,7 +46,7 @@ const PROXY_SETTINGS = {
 type TlsConfig = SettingsOf<typeof TLS_SETTINGS>;
 type ProxyConfig = SettingsOf<typeof PROXY_SETTINGS>;
 
-/** The prefixes under which a connector or converter has TLS_SETTINGS and PROXY_SETTINGS. */
+/** The key prefixes under which a connector or converter has its TLS and proxy configs. */
 export interface TransportPrefixes {
   readonly tls: string;
   readonly proxy: string;
@@ -78,7 +78,10 @@ export function transportProblems(
   return /^24\.[0-4]\./.test(process.versions.node) ? [`"${proxy}host" needs Node 24.5 or later.`] : [];
 }
 
-/** Returns undefined if no config needs a transport. A request throws ConnectorFailure for an unusable store. */
+/**
+ * Returns undefined if no config needs a custom transport. A request throws ConnectorFailure if a store
+ * cannot be loaded.
+ */
 export function createTransport(
   prefixes: TransportPrefixes,
   values: Readonly<Record<string, unknown>>,

@@ -1,6 +1,7 @@
 // The retry configs that the JDBC, Elasticsearch and HTTP sinks share.
 //
-// Those sinks fail after a few attempts by default. Ours wait for the destination unless a limit is configured.
+// The Kafka Connect versions of these sinks fail after a few attempts by default. Ours retry indefinitely
+// unless a limit is configured.
 
 import type { RetryPolicy } from '../connector.ts';
 import { optional, type SettingsOf, whole } from '../settings/setting.ts';

@@ -13,8 +13,9 @@ import type { Section } from '../settings/check-section.ts';
 import type { Settings, SettingsOf } from '../settings/setting.ts';
 
 /**
- * Both methods return a promise only if they must call a schema registry. They throw a DataError for a fault of
- * the record, ConverterWaits if the registry is unavailable, and ConnectorFailure if it is misconfigured.
+ * Both methods return a promise only if they must call a schema registry. They throw DataError if the record
+ * is invalid, RegistryUnavailableError if the registry is unavailable, and ConnectorFailure if it is
+ * misconfigured.
  */
 export interface Converter {
   read(bytes: Uint8Array, topic: string): Data | Promise<Data>;

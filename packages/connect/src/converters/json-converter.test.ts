@@ -60,7 +60,7 @@ void test('a schema says what numbers and texts mean, there and back', () => {
     payload: { ...payload, note: 'none' },
   });
   assert.match(written(data, converter(false, false, 'NUMERIC')), /"amount":-1.50/);
-  // Equal schemas are one, so that transforms work theirs out once.
+  // Equal schemas are the same object, so that transforms compute their output schema only once.
   assert.equal((of.read(Buffer.from(text), 't') as Data).schema, data.schema);
 });
 

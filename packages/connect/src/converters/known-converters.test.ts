@@ -11,7 +11,7 @@ import { openConverter } from '../testing/open-converter.ts';
 import { startTestRegistry } from '../testing/test-registry.ts';
 import type { Converter } from './converter.ts';
 
-/** Returns a value with its meaning, independent of which logical type of that kind carries it. */
+/** Normalizes a value, so that the result does not depend on which logical type of its kind carries it. */
 function meaning(schema: DataSchema, value: unknown): unknown {
   if (value === null) return null;
   const kind = logicalTypeOf(schema)?.kind;
@@ -31,7 +31,7 @@ function meaning(schema: DataSchema, value: unknown): unknown {
   return entries.map(([key, each]) => [key, meaning(schema.values!, each)]);
 }
 
-/** Returns false if the converter rejects the record. Fails if it alters it. */
+/** Returns false if the converter rejects the record. Fails the test if the converter alters the record. */
 async function roundTrips(converter: Converter, data: Data): Promise<boolean> {
   let bytes: Uint8Array | null;
   try {

@@ -1,4 +1,4 @@
-// Which converters there are.
+// The built-in converters.
 
 import type { ConverterDefinition } from './converter.ts';
 import { jsonConverter } from './json-converter.ts';

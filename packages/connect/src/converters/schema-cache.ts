@@ -1,5 +1,5 @@
-// Interns schemas that arrive with each record, so that equal schemas are one object and remembered() works.
-//
+// Interns schemas that arrive with each record. Equal schemas become one object, so that memoizeBySchema()
+// can cache results for them.
 // Invariants: the cache is bounded by the number of schemas and by the total length of their texts.
 
 import type { DataSchema } from '../data/schema.ts';

@@ -1,7 +1,7 @@
 // The error for a value that cannot be decoded, converted or stored exactly.
 //
-// Invariants: a DataError is always the record's fault, so it follows `errors.tolerance` and is never retried.
-// Its message has a bounded length, whatever the record holds.
+// Invariants: a DataError is always caused by the record, so it follows `errors.tolerance` and is never
+// retried. Its message has a bounded length, regardless of the record's content.
 
 const MAX_QUOTED_LENGTH = 100;
 const MAX_PATH_STEPS = 12;

@@ -31,7 +31,11 @@ export class ExactNumber {
     this.digits = digits;
   }
 
-  /** @throws DataError if the number has a fraction */
+  /**
+   * Converts the number to a bigint.
+   *
+   * @throws DataError if the number has a fraction
+   */
   toBigInt(): bigint {
     return toBigInt(this);
   }
@@ -81,7 +85,11 @@ export function fromBigInt(value: bigint): number | ExactNumber {
   return Number.isSafeInteger(number) ? number : new ExactNumber(String(value));
 }
 
-/** @throws DataError if the value is not an integer. `10.0` is accepted. */
+/**
+ * Converts an integer to a bigint. `10.0` is accepted.
+ *
+ * @throws DataError if the value is not an integer
+ */
 export function toBigInt(value: unknown): bigint {
   if (typeof value === 'bigint') return value;
   if (Number.isSafeInteger(value)) return BigInt(value as number);
@@ -97,7 +105,11 @@ export function exactDouble(value: Numeric): number | undefined {
   return Number.isFinite(number) && canonicalDigits(number) === canonicalDigits(value) ? number : undefined;
 }
 
-/** @throws DataError if the value is not a number, or if a double would lose some of its digits */
+/**
+ * Converts a number to a double.
+ *
+ * @throws DataError if the value is not a number, or if a double would lose some of its digits
+ */
 export function toDouble(value: unknown): number {
   if (!isNumeric(value)) throw mismatch('a number', value);
   const number = exactDouble(value);

@@ -1,12 +1,12 @@
-// Which field is meant: `page`, or, where the syntax is V2, a way into nested ones. Backticks hold names with dots.
-//
+// Parses field paths. With syntax V1 a path is one field name. With V2 (KIP-821), dots select nested fields
+// and backticks quote names that contain dots:
 //     buyer.address.city        `shop.name`.city
 
-/** Up to the first backtick behind which a dot or nothing follows, and before which no backslash stands. */
+/** A quoted name ends at the first unescaped backtick that is followed by a dot or the end of the text. */
 const QUOTED = /^`((?:\\`|\\(?!`)|[^\\])*?)`(?:\.([^]*)|$)/;
 const PLAIN = /^([^.]*)(?:\.([^]*))?$/;
 
-/** The names on the way; undefined when a backtick has no end. */
+/** Returns the field names in a path, or undefined if a backtick is not closed. */
 export function fieldPath(text: string, syntax: 'V1' | 'V2'): readonly string[] | undefined {
   if (syntax === 'V1') return [text];
   const steps: string[] = [];

@@ -1,4 +1,5 @@
-// Headers that transforms have changed, as a sink sees those that were read.
+// Presents headers that a transform has changed through the same interface as the headers of a consumed
+// record.
 
 import type { Headers, HeaderValue } from '@moldau/client';
 

@@ -6,14 +6,17 @@
 import { DataError, describeValue, mismatch } from './data-error.ts';
 
 interface Letter {
-  /** `count`: how often it stands there. */
+  /** Formats the field. `count` is the number of times that the letter is repeated in the pattern. */
   readonly write: (time: Date, count: number) => string;
-  /** What it looks like, and what it says of the time; without it only digits are looked for. */
+  /**
+   * Stores the parsed field in `into`. `pattern` gives the field's regular expression, which defaults to
+   * digits.
+   */
   readonly read?: (text: string, into: Parts) => void;
   readonly pattern?: (count: number) => string;
 }
 
-/** What was read: as the arguments of Date.UTC, with hours of a half day apart. */
+/** The parsed fields, in the units of Date.UTC. `hour` is on the 12-hour clock. */
 interface Parts {
   year: number;
   month: number;
@@ -22,9 +25,9 @@ interface Parts {
   minute: number;
   second: number;
   ms: number;
-  /** 12 in the afternoon. */
+  /** 12 for PM, 0 for AM. */
   half: number;
-  /** Minutes that the text is ahead of UTC. */
+  /** The offset from UTC, in minutes. */
   ahead: number;
   /** From H or k. It takes precedence over `hour` and `half`. */
   hourOfDay?: number;
@@ -37,7 +40,7 @@ interface Parts {
 const MONTHS = Array.from({ length: 12 }, (_, month) => nameOf('month', Date.UTC(2000, month, 1)));
 const DAYS = Array.from({ length: 7 }, (_, day) => nameOf('weekday', Date.UTC(2023, 0, 1 + day)));
 const DAY_MS = 86_400_000;
-/** Two digits of a year below it are of this century. */
+/** A two-digit year below this is in the 2000s. Others are in the 1900s. */
 const CENTURY_TURN = 50;
 
 function nameOf(what: 'month' | 'weekday', time: number): string {
@@ -160,12 +163,12 @@ const LETTERS: Readonly<Record<string, Letter>> = {
   X: zone(() => 'Z'),
 };
 
-/** Two quotes are one. */
+/** Matches quoted text. Two consecutive quotes stand for one literal quote. */
 const QUOTED = /'(?:[^']|'')*'/g;
 
 type Token = string | { readonly letter: Letter; readonly count: number };
 
-/** What is wrong with a pattern; undefined: nothing. */
+/** Returns the validation error of a pattern, or undefined if it is valid. */
 export function dateFormatProblem(pattern: string): string | undefined {
   const unknown = pattern
     .replaceAll(QUOTED, '')
@@ -181,7 +184,7 @@ export class JavaDateFormat {
   readonly #tokens: readonly Token[];
   readonly #shape: RegExp;
 
-  /** `pattern`: one without problems. */
+  /** @param pattern must have passed validateDateFormat() */
   constructor(pattern: string) {
     this.#pattern = pattern;
     this.#tokens = [...pattern.matchAll(/'((?:[^']|'')*)'|([A-Za-z])\2*|[^A-Za-z']+/g)].map(
@@ -225,7 +228,7 @@ export class JavaDateFormat {
       );
     const { year, month, day, hour, half, minute, second, ms, ahead } = parts;
     const time = new Date(0);
-    // Date.UTC takes years below 100 for those of the last century.
+    // Date.UTC would map years below 100 to the 1900s.
     if (parts.dayOfYear === undefined) time.setUTCFullYear(year, month, day);
     else time.setUTCFullYear(year, 0, parts.dayOfYear);
     time.setUTCHours(parts.hourOfDay ?? hour + half, minute - ahead, second, ms);
@@ -238,7 +241,8 @@ export class JavaDateFormat {
     const own = token.letter.pattern?.(token.count);
     if (own !== undefined && own !== '') return own;
     const next = this.#tokens[at + 1];
-    // Digits end where the next ones have to begin.
+    // A number that is directly followed by another field has exactly as many digits as its pattern has
+    // letters.
     return next === undefined || typeof next === 'string' ? '(\\d+)' : `(\\d{${token.count}})`;
   }
 }

@@ -17,7 +17,7 @@ const BASE_VALUES = 4096;
 const VALUES_PER_BYTE = 32;
 const CHARACTERS_PER_VALUE = 32;
 
-/** @throws DataError if `depth` exceeds MAX_DEPTH */
+/** Throws a DataError if `depth` exceeds MAX_DEPTH. */
 export function checkDepth(depth: number): void {
   if (depth > MAX_DEPTH) throw new DataError(`The value is nested more than ${MAX_DEPTH} levels deep.`);
 }
@@ -44,7 +44,7 @@ export class ValueBudget {
     this.reserve(Math.floor(length / CHARACTERS_PER_VALUE));
   }
 
-  /** @throws DataError if `count` more values exceed the limit */
+  /** Counts `count` more values, and throws a DataError if they exceed the limit. */
   reserve(count: number): void {
     this.#used += count;
     if (this.#used > this.#limit)

@@ -1,7 +1,6 @@
 // Normalizes the logical types of Kafka Connect, Avro, Protobuf and Debezium, so that a sink handles each
-// meaning once. A sink calls logicalTypeOf() before it looks at `schema.type`, and reads the value with
-// temporalCount(), temporalText() or decimalValue().
-//
+// kind of value once. A sink calls getLogicalType() before it inspects `schema.type`, and reads the value
+// with temporalCount(), temporalText() or decimalValue().
 // Invariants: the meaning comes from the schema alone, never from the magnitude of a value. A name on the
 // wrong physical type is not a logical type.
 
@@ -49,7 +48,7 @@ export type TemporalType =
 
 export type LogicalType =
   | TemporalType
-  /** `scale` is undefined if each value has its own. It can be negative. */
+  /** `scale` is undefined if each value has its own scale. It can be negative. */
   | { readonly kind: 'decimal'; readonly scale: number | undefined; readonly precision: number | undefined }
   /** A string: an ISO 8601 time of day with an offset. */
   | { readonly kind: 'zonedTime' }
@@ -110,7 +109,7 @@ const NANOS_PER_UNIT = { millis: 1_000_000n, micros: 1000n, nanos: 1n } as const
 const MAX_DATE_MILLIS = 8_640_000_000_000_000n;
 
 /**
- * Returns what a schema's values mean, or undefined if the schema has no known logical type.
+ * Returns the logical type of a schema, or undefined if it has no known logical type.
  *
  * @throws DataError if a Decimal has no valid scale
  */

@@ -135,7 +135,10 @@ function isJson(value: unknown, depth: number): boolean {
   return true;
 }
 
-/** Converts what a source or a transform can put into schemaless data, and JSON.stringify would alter. */
+/**
+ * Copies schemaless data from a source or a transform, and converts the values that JSON.stringify would
+ * alter.
+ */
 function copyAsJson(value: unknown, depth: number): unknown {
   if (value === undefined || isJson(value, MAX_DEPTH)) return value;
   if (typeof value === 'number') return floatPayload(value);

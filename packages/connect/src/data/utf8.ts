@@ -13,7 +13,11 @@ export function decodeUtf8(bytes: Uint8Array): string {
   }
 }
 
-/** @throws DataError if the text has an unpaired surrogate */
+/**
+ * Encodes text as UTF-8.
+ *
+ * @throws DataError if the text has an unpaired surrogate
+ */
 export function encodeUtf8(text: string): Uint8Array {
   if (text.isWellFormed()) return Buffer.from(text);
   throw new DataError(`UTF-8 cannot encode the unpaired surrogate in ${describeValue(text)}.`);

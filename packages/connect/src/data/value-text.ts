@@ -15,7 +15,11 @@ import { type DataSchema, getField, TIME, TIMESTAMP } from './schema.ts';
 
 const INSTANT: DataSchema = { type: 'int64', name: TIMESTAMP };
 
-/** @throws DataError */
+/**
+ * Formats a value as text.
+ *
+ * @throws DataError if the value does not match its schema
+ */
 export function valueText(value: unknown, schema?: DataSchema): string {
   const type = schema?.type === 'json' ? undefined : schema?.type;
   if (schema !== undefined && isTime(schema)) return timeText(value, schema);

@@ -1,6 +1,9 @@
-// What may be done to connectors: all of it by the worker that decides, one change at a time, and done when this worker has read it from the topic.
+// Creates, updates, deletes, pauses and restarts connectors. Only the leader applies changes, one at a time.
+// A change is complete when the leader has read it back from the config topic.
 //
-// Must stay true: a connector that cannot be run as it is told is refused, and nothing is stored; stars in place of a secret mean the one that is stored.
+// Invariants:
+// - An invalid config is rejected, and nothing is stored.
+// - `********` in place of a secret means the stored value.
 
 import { textOf } from '../json-value.ts';
 import { type GivenSettings, HIDDEN, settingText } from '../settings/check-settings.ts';
@@ -21,7 +24,7 @@ import { RestError } from './rest-error.ts';
 import { shownConfig } from '../shown-config.ts';
 
 export interface PutOptions {
-  /** Whether there may be one of that name. */
+  /** Whether an existing connector of the same name may be replaced. */
   readonly replace: boolean;
   readonly target?: TargetState | undefined;
 }
@@ -37,7 +40,11 @@ export class ConnectorChanges {
     this.#views = views;
   }
 
-  /** Whether it is a new one. @throws RestError */
+  /**
+   * Creates or replaces a connector. Returns true if the connector is new.
+   *
+   * @throws RestError 400 if the config is invalid, or 409 if the connector exists and may not be replaced
+   */
   async put(name: string, given: GivenSettings, { replace, target }: PutOptions): Promise<boolean> {
     const named = given.name ?? name;
     if (named !== name)
@@ -60,15 +67,24 @@ export class ConnectorChanges {
     return before === undefined;
   }
 
-  /** null takes a setting away. @throws RestError */
+  /**
+   * Changes individual configs. A null value removes the config.
+   *
+   * @throws RestError if the connector does not exist or the result is invalid
+   */
   async patch(name: string, changes: GivenSettings): Promise<void> {
-    // The hidden form marks the stored secrets, so that put() can check where they would be sent.
+    // Start from the masked config, so that put() recognizes the stored secrets and checks where they would
+    // be sent.
     const config = shownConfig(this.#views.connector(name).config, this.#worker.options.own);
     const patched = Object.entries({ ...config, ...changes }).filter(([, value]) => value !== null);
     await this.put(name, Object.fromEntries(patched), { replace: true });
   }
 
-  /** @throws RestError */
+  /**
+   * Deletes a connector.
+   *
+   * @throws RestError 404 if it does not exist
+   */
   async remove(name: string): Promise<void> {
     this.#views.connector(name);
     await this.#worker.writeConfigs(
@@ -78,7 +94,11 @@ export class ConnectorChanges {
     );
   }
 
-  /** @throws RestError */
+  /**
+   * Pauses, resumes or stops a connector.
+   *
+   * @throws RestError 404 if it does not exist
+   */
   async turn(name: string, target: TargetState): Promise<void> {
     if (this.#worker.connectors.get(name) === undefined)
       throw new RestError(404, `Unknown connector ${name}`);
@@ -86,7 +106,11 @@ export class ConnectorChanges {
     await this.#worker.writeConfigs(targetRecord(name, target), ...tasks);
   }
 
-  /** @throws RestError */
+  /**
+   * Requests a restart of a connector or its tasks.
+   *
+   * @throws RestError 404 if the connector or the task does not exist
+   */
   async restart(request: RestartRequest): Promise<void> {
     const { connector, task } = request;
     const found = this.#worker.connectors.get(connector);
@@ -97,7 +121,11 @@ export class ConnectorChanges {
   }
 }
 
-/** Replaces each `********` with the stored value. @throws RestError if the secret would go somewhere new */
+/**
+ * Replaces each `********` with the stored value.
+ *
+ * @throws RestError if the secret would be sent to a new destination
+ */
 function withStoredSecrets(given: GivenSettings, stored: ConnectorConfig = {}): GivenSettings {
   const kept = Object.keys(stored).filter((name) => given[name] === HIDDEN);
   const config = { ...given, ...Object.fromEntries(kept.map((name) => [name, stored[name]])) };
@@ -112,7 +140,7 @@ function withStoredSecrets(given: GivenSettings, stored: ConnectorConfig = {}): 
   return config;
 }
 
-/** They have been checked. */
+/** Converts the values of a validated config to strings. */
 function asText(config: GivenSettings): ConnectorConfig {
   return Object.fromEntries(Object.entries(config).map(([name, value]) => [name, settingText(value) ?? '']));
 }

@@ -1,4 +1,6 @@
-// How far a connector has come: of a sink the committed offsets of its consumer group, of a source what lies in the topic of offsets. They can be moved while it is stopped.
+// Reads, alters and resets a connector's offsets (KIP-875). For a sink they are the committed offsets of its
+// consumer group. For a source they are the records in the offsets topic. Offsets can be changed only while
+// the connector is stopped.
 
 import { KafkaError } from '@moldau/client';
 import type { SinkDefinition } from '../connector.ts';
@@ -28,7 +30,11 @@ export class ConnectorOffsets {
     this.#views = views;
   }
 
-  /** @throws RestError, KafkaError */
+  /**
+   * Returns a connector's offsets.
+   *
+   * @throws RestError or KafkaError
+   */
   async read(name: string): Promise<{ readonly offsets: readonly KeptOffset[] }> {
     const connector = this.#views.connector(name);
     if (this.#views.type(connector.config) === 'source') return { offsets: this.#worker.offsets.all(name) };
@@ -41,7 +47,11 @@ export class ConnectorOffsets {
     };
   }
 
-  /** @throws RestError, KafkaError */
+  /**
+   * Sets or deletes individual offsets of a stopped connector.
+   *
+   * @throws RestError or KafkaError
+   */
   async alter(name: string, body: unknown): Promise<object> {
     const positions = positionsIn(body);
     if (positions.length === 0)
@@ -63,7 +73,11 @@ export class ConnectorOffsets {
     return this.#success(connector, 'altered');
   }
 
-  /** @throws RestError, KafkaError */
+  /**
+   * Deletes all offsets of a stopped connector.
+   *
+   * @throws RestError or KafkaError
+   */
   async reset(name: string): Promise<object> {
     const connector = this.#stopped(name);
     if (this.#views.type(connector.config) === 'source') {
@@ -74,7 +88,7 @@ export class ConnectorOffsets {
     } else {
       await this.#ofGroup(name, 'reset', async () => {
         await this.#groups.delete(groupOf(connector)).catch((error: unknown) => {
-          // It has read nothing yet.
+          // The group does not exist if the sink has not consumed anything yet.
           if (!(error instanceof KafkaError) || error.code !== 'GROUP_ID_NOT_FOUND') throw error;
         });
       });
@@ -83,7 +97,10 @@ export class ConnectorOffsets {
     return this.#success(connector, 'reset');
   }
 
-  /** What the target itself knows of these partitions, or of all. The last step: whoever hears of a failure asks again, and all of it is done. */
+  /**
+   * Deletes the offsets that the destination stores for these partitions, or for all. This is the last step,
+   * so if it fails, the caller can repeat the entire request.
+   */
   async #forget(connector: StoredConnector, partitions?: readonly SinkPosition[]): Promise<void> {
     const { name, config } = connector;
     const sink = this.#sink(connector);
@@ -133,7 +150,11 @@ export class ConnectorOffsets {
     return { message };
   }
 
-  /** @throws RestError */
+  /**
+   * Returns the offsets-topic record for a source offset.
+   *
+   * @throws RestError if the partition is missing
+   */
   #sourceEntry(name: string, { partition, offset }: KeptOffset): TopicEntry {
     if (!isObject(partition))
       throw new RestError(400, 'The partition for a source connector offset cannot be null or missing');
@@ -159,7 +180,11 @@ function positionsIn(body: unknown): readonly KeptOffset[] {
   });
 }
 
-/** @throws RestError */
+/**
+ * Parses one entry of a sink's offsets request.
+ *
+ * @throws RestError 400 if it is malformed
+ */
 function sinkPosition({ partition: place, offset }: KeptOffset): SinkPosition {
   const refuse = (message: string): never => {
     throw new RestError(400, message);

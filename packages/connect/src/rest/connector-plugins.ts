@@ -1,4 +1,5 @@
-// Which connectors there are and what they can be told, as Kafka Connect's tools ask for it: they make forms of it.
+// Implements the `/connector-plugins` endpoints, which list plugins, describe their configs and validate a
+// config. Kafka Connect UIs build their forms from these responses.
 
 import type { ConnectorDefinition } from '../connector.ts';
 import { textOf } from '../json-value.ts';
@@ -53,7 +54,11 @@ export class ConnectorPlugins {
     return all.map(({ class: name, type }) => ({ class: name, type, version: KAFKA_VERSION }));
   }
 
-  /** @throws RestError */
+  /**
+   * Returns the config definitions of a plugin.
+   *
+   * @throws RestError 404 if the plugin is unknown
+   */
   definitions(plugin: string): readonly Definition[] {
     const connector = knownConnector(plugin, this.#worker.options.own);
     if (typeof connector !== 'string') return definitionsOf(allSettings(connector));
@@ -62,7 +67,11 @@ export class ConnectorPlugins {
     return definitionsOf(found.settings);
   }
 
-  /** Each setting with what is wrong with it. @throws RestError */
+  /**
+   * Returns each config with its validation errors.
+   *
+   * @throws RestError 400 if `connector.class` is missing, unknown or different from `plugin`
+   */
   async validate(plugin: string, config: GivenSettings): Promise<object> {
     const named = config['connector.class'];
     if (named === undefined) throw new RestError(400, `Connector config contains no connector type`);
@@ -81,7 +90,7 @@ export class ConnectorPlugins {
     return { name: named, error_count: count, groups: [GROUP], configs };
   }
 
-  /** What is wrong, in sentences. */
+  /** Returns one message for each validation error. */
   async problems(name: string, config: GivenSettings): Promise<readonly string[]> {
     const problems = Object.entries(config).flatMap(([setting, value]) =>
       value === null ? [`"${setting}" is null: leave it out, or give it a value.`] : [],
@@ -141,7 +150,7 @@ function validated(
   });
 }
 
-/** A problem is one of the first setting that it names. */
+/** Attributes each error to the first config that its message names. */
 function bySetting(problems: readonly string[]): ReadonlyMap<string, readonly string[]> {
   return Map.groupBy(problems, (problem) => /"([^"]+)"/.exec(problem)?.[1] ?? 'connector.class');
 }

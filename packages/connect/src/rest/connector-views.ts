@@ -1,4 +1,5 @@
-// What is told of connectors, in Kafka Connect's forms. Secrets are stars.
+// Builds the REST responses that describe connectors and tasks, in Kafka Connect's format. Secrets are
+// masked.
 
 import { knownConnector } from '../known-connectors.ts';
 import type { ConnectorConfig, RestartRequest, StoredConnector } from '../worker/stored-connectors.ts';
@@ -15,7 +16,11 @@ export class ConnectorViews {
     this.#worker = worker;
   }
 
-  /** @throws RestError */
+  /**
+   * Returns a stored connector.
+   *
+   * @throws RestError 404 if it does not exist
+   */
   connector(name: string): StoredConnector {
     const found = this.#worker.connectors.get(name);
     if (found === undefined) throw new RestError(404, `Connector ${name} not found`);
@@ -42,7 +47,12 @@ export class ConnectorViews {
     return [...connector.slots.keys()].map((task) => ({ id: { connector: connector.name, task }, config }));
   }
 
-  /** With `restart`: what is about to be restarted counts as such. @throws RestError */
+  /**
+   * Returns the status of a connector and its tasks. Instances that `restart` selects are reported as
+   * RESTARTING.
+   *
+   * @throws RestError 404 if there is no status
+   */
   status(name: string, restart?: RestartRequest): object {
     const { states, connectors } = this.#worker;
     const state = states.connector(name);
@@ -60,7 +70,11 @@ export class ConnectorViews {
     return { name, connector: shown(state, restart !== undefined), tasks, type: this.type(connector.config) };
   }
 
-  /** @throws RestError */
+  /**
+   * Returns the status of one task.
+   *
+   * @throws RestError 404 if there is no status
+   */
   task(name: string, task: number): object {
     const told = this.#worker.states.task(name, task);
     if (told === undefined) throw new RestError(404, `No status found for task ${name}-${task}`);

@@ -1,3 +1,5 @@
-// Whose REST interface this is, and whose version the connectors tell: tools look at it to know what there is.
-
+/**
+ * The Kafka Connect version whose REST API this implements. Plugins report it too. Tools use it to detect
+ * features.
+ */
 export const KAFKA_VERSION = '4.3.1';

@@ -1,22 +1,25 @@
-// What the worker logs: a level for all (`root`), and others for connectors by their names, changed while it runs.
+// The worker's log levels, which can be changed at run time. `root` is the default level, and each connector
+// can have its own.
 
 export const LEVELS = ['TRACE', 'DEBUG', 'INFO', 'WARN', 'ERROR', 'FATAL', 'OFF'] as const;
 export type Level = (typeof LEVELS)[number];
 
 export interface LoggerLevel {
   readonly level: Level;
-  /** ms since 1970; null: never. */
+  /** Milliseconds since the Unix epoch, or null if the level was never changed. */
   readonly last_modified: number | null;
 }
 
 const ROOT = 'root';
-/** Names with a level of their own. With more those that were set longest ago go with the others again. */
+/**
+ * The maximum number of explicit levels. Beyond it, the least recently set logger reverts to the root level.
+ */
 export const MOST_LOGGERS = 1000;
 
 export class Loggers {
   readonly #levels = new Map<string, LoggerLevel>([[ROOT, { level: 'INFO', last_modified: null }]]);
 
-  /** Those with a level of their own. */
+  /** The loggers that have an explicit level. */
   get all(): Readonly<Record<string, LoggerLevel>> {
     return Object.fromEntries([...this.#levels].toSorted(([a], [b]) => (a < b ? -1 : 1)));
   }
@@ -25,11 +28,12 @@ export class Loggers {
     return this.#levels.get(name.toLowerCase() === ROOT ? ROOT : name);
   }
 
-  /** The names that it is for: `root` is for all. */
+  /** Sets a level, and returns the names of the affected loggers. Setting `root` affects all loggers. */
   set(name: string, level: Level, now: number): readonly string[] {
     const names = name.toLowerCase() === ROOT ? [...this.#levels.keys()] : [name];
     for (const each of names) {
-      // At the end: the map is in the order in which they were set. The first is for all, and stays.
+      // Reinsert the entry, so that the map stays ordered by modification time. The root logger always stays
+      // first.
       if (each !== ROOT) this.#levels.delete(each);
       this.#levels.set(each, { level, last_modified: now });
     }

@@ -1,4 +1,5 @@
-// What connectors are built with, as Kafka Connect lists it beside them: converters, transforms and predicates, by their Java classes, which settings may name.
+// The converters, transforms and predicates that `/connector-plugins` lists in addition to connectors, by
+// Java class name.
 
 import { CONVERTERS } from '../converters/known-converters.ts';
 import type { Settings } from '../settings/setting.ts';
@@ -35,7 +36,7 @@ export const OTHER_PLUGINS: readonly OtherPlugin[] = [
   })),
 ];
 
-/** By its class, with or without the package. */
+/** Finds a plugin by its full or simple class name. */
 export function otherPlugin(name: string): OtherPlugin | undefined {
   return OTHER_PLUGINS.find((each) => each.class === name || each.class.endsWith(`.${name}`));
 }

@@ -1,4 +1,5 @@
-// An answer that is no success, with Kafka Connect's status and words: { "error_code": 404, "message": "Connector shop not found" }.
+// An error response with Kafka Connect's status and message: { "error_code": 404, "message": "Connector shop
+// not found" }.
 
 export class RestError extends Error {
   override readonly name = 'RestError';

@@ -1,4 +1,4 @@
-// Workers that speak HTTPS, or ask who is there.
+// Tests workers with HTTPS and with HTTP Basic authentication.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';

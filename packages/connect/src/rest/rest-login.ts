@@ -1,4 +1,4 @@
-// Who may ask a worker, where that is not everybody: one user, with HTTP's own log-in.
+// HTTP Basic authentication for the REST API, with a single user.
 
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
@@ -10,7 +10,11 @@ export interface RestLogin {
   readonly password: string;
 }
 
-/** @throws RestError when it is somebody else */
+/**
+ * Verifies the Authorization header in constant time.
+ *
+ * @throws RestError 401 if the credentials are missing or wrong
+ */
 export function expectLogin(
   { user, password }: RestLogin,
   { authorization = '' }: IncomingHttpHeaders,

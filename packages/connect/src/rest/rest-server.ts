@@ -1,9 +1,12 @@
-// Kafka Connect's REST interface over HTTP, as its tools and web pages use it.
+// Serves Kafka Connect's REST API over HTTP.
 //
-//     request ──> route? ──> body, as JSON ──> does this worker decide? ──no──> the one that does, whose answer is handed back
-//                                                    └──yes──> one change at a time ──> answer
+//     request ──> route ──> JSON body ──> leader-only route? ──on a follower──> forward, relay the response
+//                                                └──on the leader──> one change at a time ──> response
 //
-// Must stay true: bodies are bounded; a request is handed on twice at most; pages of others in a browser get nothing done (browser-guard.ts).
+// Invariants:
+// - Request bodies have a size limit.
+// - A request is forwarded at most twice.
+// - Cross-site requests from browsers are rejected.
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { basicLogin } from '../connectors/http-request.ts';
@@ -14,7 +17,6 @@ import { RestError } from './rest-error.ts';
 import { expectLogin, type RestLogin } from './rest-login.ts';
 import type { Answer, Route } from './routes.ts';
 
-/** Bytes of a request's body. */
 export const MOST_BODY_BYTES = 1_048_576;
 const FORWARD_MS = 90_000;
 
@@ -26,9 +28,9 @@ interface Found {
 export interface RestPlace {
   /** The names that a request's Host header may have. */
   readonly allowedHosts: readonly string[];
-  /** Of all workers. */
+  /** The scheme that all workers of the group use. */
   readonly scheme: 'http' | 'https';
-  /** The one user of all workers; undefined: everybody. */
+  /** The credentials that all workers of the group share. Undefined disables authentication. */
   readonly login: RestLogin | undefined;
 }
 
@@ -81,7 +83,10 @@ export class RestServer {
     return found;
   }
 
-  /** `forward`, as Kafka Connect's workers say it to each other: true on the first way, false on the second. */
+  /**
+   * Forwards a request to the leader. As in Kafka Connect, the `forward` parameter is true on the first hop
+   * and false on the second.
+   */
   async #handOn(method: string, url: URL, body: string): Promise<Answer> {
     const { leader } = this.#worker.connectors;
     const forward = url.searchParams.get('forward');
@@ -121,7 +126,7 @@ export class RestServer {
   }
 }
 
-/** What stands in place of `:name` and the like; undefined: it is another path. */
+/** Returns the values of the path parameters, such as `:name`, or undefined if the path does not match. */
 function matched(pattern: string, pathname: string): readonly string[] | undefined {
   const wanted = pattern.split('/').filter((part) => part !== '');
   const given = pathname.split('/').filter((part) => part !== '');
@@ -160,7 +165,7 @@ function failed(error: unknown): Answer {
 }
 
 function write(request: IncomingMessage, response: ServerResponse, { status, body, location }: Answer): void {
-  // A body that nobody reads would hold the connection.
+  // An unread body would keep the connection busy.
   if (!request.complete) response.setHeader('connection', 'close');
   if (status === 401) response.setHeader('www-authenticate', 'Basic realm="connect"');
   if (location !== undefined) response.setHeader('location', location);

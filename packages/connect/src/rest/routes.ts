@@ -1,6 +1,6 @@
-// Kafka Connect's REST interface as a table: paths, who answers, and what.
+// The route table of Kafka Connect's REST API.
 //
-// `leader`: only the worker that decides answers; the others hand the request on to it.
+// Only the leader handles a route marked `leader`. Other workers forward such requests to it.
 
 import { isObject, textOf } from '../json-value.ts';
 import type { GivenSettings } from '../settings/check-settings.ts';
@@ -15,10 +15,10 @@ import { type Level, LEVELS, type Loggers } from './loggers.ts';
 import { RestError } from './rest-error.ts';
 
 export interface Call {
-  /** What stands in place of `:name` and the like. */
+  /** The values of the path parameters, such as `:name`. */
   readonly path: readonly string[];
   readonly query: URLSearchParams;
-  /** undefined: there is none. */
+  /** The parsed JSON body, or undefined if the request has none. */
   readonly body: unknown;
 }
 
@@ -32,7 +32,7 @@ export interface Route {
   readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
   readonly path: string;
   readonly leader?: boolean;
-  /** @throws RestError */
+  /** Handles the request. Throws RestError for an error response. */
   readonly answer: (call: Call) => Answer | Promise<Answer>;
 }
 
@@ -87,7 +87,7 @@ function readingRoutes(worker: ConnectWorker, views: ConnectorViews): readonly R
         const { names } = worker.connectors;
         if (!query.has('expand')) return ok(names);
         const wanted = query.getAll('expand').filter((each) => Object.hasOwn(expansions, each));
-        // One without a state is about to come or go.
+        // A connector without a status is being created or deleted.
         const told = names.filter((name) => worker.states.connector(name) !== undefined);
         return ok(
           Object.fromEntries(
@@ -272,10 +272,14 @@ function loggerRoutes(worker: ConnectWorker, loggers: Loggers): readonly Route[]
   ];
 }
 
-/** For each that is not known, a known one is looked for that may be meant. */
+/** Limits the cost of validation, which searches for a similar known name for each unknown config. */
 const MOST_SETTINGS = 500;
 
-/** @throws RestError */
+/**
+ * Returns a request body as a connector config.
+ *
+ * @throws RestError 400 if it is not an object or has too many entries
+ */
 function settingsIn(value: unknown): GivenSettings {
   if (!isObject(value))
     throw new RestError(400, 'The settings have to be a JSON object of names and values.');
@@ -284,13 +288,21 @@ function settingsIn(value: unknown): GivenSettings {
   return value;
 }
 
-/** @throws RestError */
+/**
+ * Parses a task id.
+ *
+ * @throws RestError 404 if it is not a number
+ */
 function taskNumber(text: string): number {
   if (!/^\d+$/.test(text)) throw new RestError(404, 'HTTP 404 Not Found');
   return Number(text);
 }
 
-/** @throws RestError */
+/**
+ * Parses `initial_state`.
+ *
+ * @throws RestError 400 if it is not a valid state
+ */
 function targetIn(state: unknown): TargetState | undefined {
   if (state === undefined || state === null) return undefined;
   const target = ({ RUNNING: 'STARTED', PAUSED: 'PAUSED', STOPPED: 'STOPPED' } as const)[

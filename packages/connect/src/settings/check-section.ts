@@ -1,8 +1,10 @@
-// Checks the configs of one converter, transform or predicate, such as `transforms.route.*`.
+// Validates the configs of one converter, transform or predicate, such as `transforms.route.*`.
 //
-// Invariants: an unknown config is rejected even if the connector tolerates unknown configs of its own, because
-// ignoring it could change what is stored. The exception is a config that Kafka is known to ignore too, unless it
-// looks like a typo. Messages use the full config names.
+// Invariants:
+// - An unknown config is rejected even if the connector tolerates unknown connector configs, because ignoring
+//   it could change what is stored. The exception is a config that Kafka is known to ignore too, unless it
+//   looks like a typo.
+// - Messages use the full config names.
 
 import { checkSettings, type CheckOptions, type GivenSettings } from './check-settings.ts';
 import { closestName } from './closest-name.ts';
@@ -10,19 +12,19 @@ import type { Settings, SettingsOf } from './setting.ts';
 
 export interface Section<S extends Settings = Settings> {
   readonly settings: S;
-  /** Other names of configs, such as deprecated ones, and the names that they stand for. */
+  /** Maps alternative config names, such as deprecated ones, to the current names. */
   readonly aliases?: Readonly<Record<string, string>>;
   /** Configs that cannot change the result, with the reason. A name that ends in a dot is a prefix. */
   readonly ignoredConfigs?: Readonly<Record<string, string>>;
-  /** True if `settings` has every config of the Java class, so that Kafka ignores any other. */
+  /** True if `configDef` has every config of the Java class, which means that Kafka ignores any other. */
   readonly complete?: boolean;
   /** Validates combinations of configs. Runs only if each config is valid by itself. */
   check?(settings: SettingsOf<S>): readonly string[];
-  /** Returns sentences about valid values that are not fully applied. */
+  /** Returns warnings about valid values that are not fully applied. */
   warnings?(settings: SettingsOf<S>): readonly string[];
 }
 
-/** Returns the values of the configs that start with `prefix`, and appends validation errors to `problems`. */
+/** Returns the values of the configs that start with `prefix`, and appends validation errors to `errors`. */
 export function checkSection<S extends Settings>(
   prefix: string,
   section: Section<S>,

@@ -1,18 +1,22 @@
-// What somebody wrote, checked against what a connector can be told, before anything is read or connected: all that is wrong at once, each with its name and the cure.
+// Parses and validates a raw config against its definitions. All errors are reported together, each with the
+// config name and a fix.
 //
-// Must stay true: no value of a secret is in a message.
+// Invariants: no message contains the value of a secret.
 
 import { type ConfigProviders, resolvePlaceholders } from '@moldau/primitives/config-providers.ts';
 import { closestName } from './closest-name.ts';
 import type { Setting, Settings, SettingsOf } from './setting.ts';
 
-/** As they stand in a file: text, or what YAML makes of it. */
+/**
+ * A config before validation. The values are strings, or the numbers, booleans and lists of a YAML or JSON
+ * file.
+ */
 export type GivenSettings = Readonly<Record<string, unknown>>;
 
-/** Names in a configuration that cannot be used, and what would be right. */
+/** Thrown if a configuration is invalid. The message lists every error. */
 export class SettingsError extends Error {
   override readonly name = 'SettingsError';
-  /** One sentence or two for each. */
+  /** One message per validation error. */
   readonly problems: readonly string[];
 
   constructor(problems: readonly string[]) {
@@ -22,12 +26,14 @@ export class SettingsError extends Error {
 }
 
 export interface CheckOptions {
-  /** In front of each problem: which connector it is. */
+  /** The connector name, which prefixes each error message. */
   readonly of: string;
   readonly providers: ConfigProviders;
-  /** Names that are taken without doing anything, as other programs have them: names to why. */
+  /** Configs that are accepted but have no effect, each with the reason. */
   readonly withoutEffect?: Readonly<Record<string, string>>;
-  /** Is told of names that are not known, which are passed over then, as Kafka Connect does; without it they are problems. */
+  /**
+   * If set, an unknown config is reported here and ignored, as in Kafka Connect. Otherwise it is an error.
+   */
   readonly passOver?: ((what: string) => void) | undefined;
   /** Receives warnings about valid configs. */
   readonly warn?: (warning: string) => void;
@@ -35,7 +41,7 @@ export interface CheckOptions {
   readonly checkPaths?: (settings: Settings, values: SettingsOf<Settings>) => readonly string[];
 }
 
-/** Checks all names of `given`; problems go to `problems`, and those settings have no value then. */
+/** Parses `raw` and appends validation errors to `errors`. An invalid config has no value in the result. */
 export function checkSettings<S extends Settings>(
   settings: S,
   given: GivenSettings,
@@ -55,7 +61,7 @@ export function checkSettings<S extends Settings>(
   const values: Record<string, unknown> = {};
   for (const [name, setting] of Object.entries(settings)) {
     const value = given[name];
-    // Forms send every setting that they have, empty where nobody wrote anything.
+    // Web forms send every config, and leave the unused ones empty.
     const empty = value === '' && setting.parse('') === undefined;
     if (value === undefined || value === null || (empty && (setting.optional || isEmpty(setting.default)))) {
       if (setting.default === undefined && !setting.optional)
@@ -96,10 +102,13 @@ function checked(
 
 const isEmpty = (value: unknown): boolean => Array.isArray(value) && value.length === 0;
 
-/** A URL with a user, or a password among its parameters. */
+/** Matches a URL with user info, or with a password parameter. */
 const HAS_LOGIN = /:\/\/[^/]*@|password=/i;
 
-/** As Kafka Connect has it: everything is text, and lists have commas. */
+/**
+ * Converts a raw value to a string, with commas between list items, as Kafka Connect stores it. Returns
+ * undefined for any other type.
+ */
 export function settingText(value: unknown): string | undefined {
   if (typeof value === 'string') return value;
   if (typeof value === 'number' || typeof value === 'boolean') return String(value);
@@ -108,14 +117,14 @@ export function settingText(value: unknown): string | undefined {
   return parts.includes(undefined) ? undefined : parts.join(',');
 }
 
-/** Stands for a secret. */
+/** The mask that replaces a secret. */
 export const HIDDEN = '********';
 
-/** What may be shown: secrets as stars. */
+/** Returns a config for display, with its secrets masked. */
 export function shownSettings(settings: Settings, given: GivenSettings): Record<string, string> {
   return Object.fromEntries(
     Object.entries(given).map(([name, value]) => {
-      // What is not known may be a password with a letter missing.
+      // A config without a definition may still be a secret, so judge it by its name.
       const hidden =
         settings[name]?.secret ??
         /password|secret|token|credential|jaas|user\.info|key$|request\.(?:sensitive\.)?headers$/i.test(name);

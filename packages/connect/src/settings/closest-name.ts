@@ -1,9 +1,9 @@
-// Which known name somebody may have meant: the one with the fewest letters to change.
+// Suggests the known name with the smallest edit distance to a misspelled name.
 
-/** More changes than this part of its length make it another word. */
+/** A name is suggested only if its edit distance is at most this fraction of the input's length. */
 const ALIKE = 0.34;
 
-/** No known name is nearly as long. */
+/** Longer inputs get no suggestion. All known names are much shorter. */
 const LONGEST = 200;
 
 export function closestName(meant: string, known: readonly string[]): string | undefined {
@@ -17,7 +17,7 @@ export function closestName(meant: string, known: readonly string[]): string | u
   return closest;
 }
 
-/** Letters to add, to take away or to replace (Levenshtein). */
+/** Returns the Levenshtein distance. */
 function changesBetween(from: string, to: string): number {
   let above = Array.from({ length: to.length + 1 }, (_, at) => at);
   for (let row = 1; row <= from.length; row++) {

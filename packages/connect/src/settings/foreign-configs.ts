@@ -1,5 +1,4 @@
-// Handles the configs of other vendors' connectors that our sink of the same kind does not have.
-//
+// Handles the configs of other vendors' connectors that the equivalent built-in sink does not have.
 // Invariants: such a config is rejected, or it is reported as having no effect. It is never dropped silently.
 
 import type { SinkDefinition } from '../connector.ts';
@@ -33,7 +32,7 @@ export function separateForeignConfigs(sink: SinkDefinition, written: GivenSetti
     const unsupported = feature ?? findReason({ ...CLIENT_OVERRIDES, ...sink.unsupported }, name);
     const ignored = findReason(sink.withoutEffect, name);
     if (unsupported === undefined && ignored === undefined) return true;
-    // Forms send every config, and leave the unused ones empty.
+    // Web forms send every config, and leave the unused ones empty.
     const text = settingText(value ?? '');
     if (text === '') return false;
     if (unsupported === undefined) warnings.push(`"${name}" has no effect: ${ignored}.`);

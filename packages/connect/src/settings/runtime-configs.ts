@@ -1,12 +1,15 @@
-// Checks the configs of Kafka Connect's runtime for which this runtime has only one behaviour.
+// Validates the Kafka Connect runtime configs for which this runtime has only one behaviour.
 //
-// Invariants: an invalid value is an error. A value that asks for another behaviour gets a warning. None of these
-// configs can change which records are delivered, or their content.
+// Invariants: an invalid value is an error. A value that requests different behaviour causes a warning. None
+// of these configs can change which records are delivered, or their content.
 
 import { type CheckOptions, checkSettings, type GivenSettings } from './check-settings.ts';
 import { choice, flag, optional, type Setting, text, whole } from './setting.ts';
 
-/** A config, whose `doc` describes the fixed behaviour, and the value that asks for that behaviour. */
+/**
+ * Each entry has a definition, whose `doc` describes the fixed behaviour, and the value that selects that
+ * behaviour.
+ */
 type FixedConfigs = Readonly<Record<string, readonly [setting: Setting, fixed: unknown]>>;
 
 function fixedConfigs(kind: 'sink' | 'source', connector?: string): FixedConfigs {
@@ -28,12 +31,12 @@ function fixedConfigs(kind: 'sink' | 'source', connector?: string): FixedConfigs
   };
 }
 
-/** Returns the names of these configs, in the form of `CheckOptions.withoutEffect`. */
+/** Returns the names of these configs, in the form of `ValidationOptions.ignoredConfigs`. */
 export function runtimeConfigNames(kind: 'sink' | 'source'): Readonly<Record<string, string>> {
   return Object.fromEntries(Object.entries(fixedConfigs(kind)).map(([name, [{ doc }]]) => [name, doc]));
 }
 
-/** Returns warnings, and appends validation errors to `problems`. */
+/** Returns warnings, and appends validation errors to `errors`. */
 export function checkRuntimeConfigs(
   kind: 'sink' | 'source',
   given: GivenSettings,

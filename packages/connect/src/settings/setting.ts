@@ -1,34 +1,40 @@
-// What a connector can be told, as data: each setting with its kind, default and one sentence. Values come as text (from YAML, from JSON), as Kafka Connect's do, and
-// reach the connector with their types:
+// Builders for config definitions, like Kafka's ConfigDef. A definition has a type, a default and a
+// description. Values arrive as strings, as in Kafka Connect, and reach the connector parsed and typed:
 //
-//     const SETTINGS = { 'connection.url': list('where the search engine answers'), 'batch.size': whole('records in one request', { default: 2000, min: 1 }) };
-//     type Told = SettingsOf<typeof SETTINGS>;     // { 'connection.url': readonly string[], 'batch.size': number }
+//     const CONFIG_DEF = {
+//       'connection.url': list('the addresses of the search engine'),
+//       'batch.size': integer('records per request', { default: 2000, min: 1 }),
+//     };
+//     // { 'connection.url': readonly string[], 'batch.size': number }
+//     type Config = ParsedConfig<typeof CONFIG_DEF>;
 //
-// Must stay true: a value that cannot be used is refused with what would be right; the value of a secret is in no message.
+// Invariants: an invalid value is rejected with a description of the valid values. No message contains the
+// value of a secret.
 
-/** Kafka Connect's names of what a value is. */
+/** The type names that Kafka Connect's REST API reports. */
 export type SettingType = 'STRING' | 'LIST' | 'LONG' | 'BOOLEAN' | 'PASSWORD';
 
 export interface Setting<T = unknown> {
   readonly type: SettingType;
-  /** What a right value looks like, to go on with "it has to be". */
+  /** Describes the valid values. It completes the sentence "It must be ...". */
   readonly kind: string;
-  /** What it does: one sentence without its full stop. */
+  /** The description for users, without a final full stop. */
   readonly doc: string;
-  /** undefined: it has to be given, unless it is `optional`. */
+  /** If undefined, the config is required unless it is `optional`. */
   readonly default: T | undefined;
   readonly optional: boolean;
-  /** A password, a key: shown to nobody. */
+  /** True for a password or a key. Its value is masked in the REST API and in messages. */
   readonly secret: boolean;
   /** Present if the value names files on this machine. See `readablePath` and `writablePath`. */
   readonly localPaths?: { readonly writes: boolean; of(value: unknown): readonly string[] };
-  /** undefined: this text is not of that kind. */
+  /** Parses a value. Returns undefined if it is invalid. */
   readonly parse: (text: string) => T | undefined;
 }
 
+/** The definitions of a set of configs, by config name. */
 export type Settings = Readonly<Record<string, Setting>>;
 
-/** The values of settings, by their names. */
+/** The parsed, typed values of a ConfigDef, by config name. */
 export type SettingsOf<S extends Settings> = {
   readonly [Name in keyof S]: S[Name] extends Setting<infer T> ? T : never;
 };
@@ -52,18 +58,19 @@ function setting<T>(
   return { type, kind, doc, default: given.default, optional: false, secret: false, parse };
 }
 
+/** Defines a config that is a non-empty string. */
 export function text(doc: string, given: Given<string> = {}): Setting<string> {
   return setting('STRING', 'a text that is not empty', doc, given, (value) =>
     value === '' ? undefined : value,
   );
 }
 
-/** Any text, that of no length too. */
+/** Defines a config that accepts any string, including the empty string. */
 export function anyText(doc: string, given: Given<string> = {}): Setting<string> {
   return setting('STRING', 'a text', doc, given, (value) => value);
 }
 
-/** Divided by commas. */
+/** Defines a config that is a comma-separated list of non-empty strings. */
 export function list(doc: string, given: Given<readonly string[]> = {}): Setting<readonly string[]> {
   return setting('LIST', 'one or more values, divided by commas', doc, given, (value) => {
     const parts = value.split(',').map((part) => part.trim());
@@ -71,6 +78,9 @@ export function list(doc: string, given: Given<readonly string[]> = {}): Setting
   });
 }
 
+/**
+ * Defines a config that is an integer from `min` (default: 0) to `max` (default: Number.MAX_SAFE_INTEGER).
+ */
 export function whole(doc: string, given: Range = {}): Setting<number> {
   const { min = 0, max = Number.MAX_SAFE_INTEGER } = given;
   const range = max === Number.MAX_SAFE_INTEGER ? `of ${min} or more` : `from ${min} to ${max}`;
@@ -80,6 +90,7 @@ export function whole(doc: string, given: Range = {}): Setting<number> {
   });
 }
 
+/** Defines a config that is `true` or `false`, ignoring case. */
 export function flag(doc: string, given: Given<boolean> = {}): Setting<boolean> {
   return setting('BOOLEAN', 'true or false', doc, given, (value) => {
     const lower = value.trim().toLowerCase();
@@ -87,7 +98,10 @@ export function flag(doc: string, given: Given<boolean> = {}): Setting<boolean> 
   });
 }
 
-/** One of several words; case does not matter. `others`: names that mean the same, such as Java classes of other connectors. */
+/**
+ * Defines a config that is one of `values`, ignoring case. `aliases` maps other spellings, such as Java class
+ * names, to those values.
+ */
 export function choice<const T extends string>(
   doc: string,
   words: readonly T[],
@@ -102,11 +116,14 @@ export function choice<const T extends string>(
   );
 }
 
-/** `http://` or `https://`; a user and a password have settings of their own. */
+/**
+ * Defines a config that is an `http://` or `https://` URL without credentials. Trailing slashes are removed.
+ */
 export function url(doc: string, given: Given<string> = {}): Setting<string> {
   return setting('STRING', 'a URL such as http://host:port', doc, given, parseUrl);
 }
 
+/** Like `url`, for a comma-separated list of URLs. */
 export function urls(doc: string, given: Given<readonly string[]> = {}): Setting<readonly string[]> {
   return setting(
     'LIST',
@@ -127,7 +144,7 @@ function parseUrl(value: string): string | undefined {
   return usable ? value.replace(/\/+$/, '') : undefined;
 }
 
-/** May be left out. */
+/** Makes a config optional. Its value is undefined if it is not set and has no default. */
 export function optional<T>(of: Setting<T>): Setting<T | undefined> {
   return { ...of, optional: true };
 }
@@ -150,7 +167,7 @@ export function writablePath(of: Setting<string>): Setting<string> {
 
 const asPaths = (value: unknown): readonly string[] => [value].flat().map(String);
 
-/** Shown to nobody. */
+/** Marks a config as a secret, so that its value is masked in the REST API and in messages. */
 export function secret<T>(of: Setting<T>): Setting<T> {
   return { ...of, type: 'PASSWORD', secret: true };
 }

@@ -1,11 +1,11 @@
-// Keeps a stored secret from following a connector to another destination.
-//
-// The REST API never shows a secret, but a request can keep one: PUT sends `********`, PATCH omits the key, and a
-// connector inherits the worker's converter configs. If the same request could change the URL, the connector would
+// Prevents a stored secret from being sent to a new destination.
+// The REST API never shows a secret, but a request can keep one: PUT sends `********`, PATCH omits the key,
+// and a
+// connector inherits the worker's converter configs. If the same request could change the URL, the connector
+// would
 // deliver the secret to a server that the caller controls.
-//
-// Invariants: the test for a destination config is deliberately broad, because it must cover plugins too. A false
-// match costs the caller only sending the secret again.
+// Invariants: the test for a destination config is deliberately broad, because it must cover plugins too.
+// After a false match, the caller only has to send the secret again.
 
 import { type GivenSettings, settingText } from './check-settings.ts';
 
@@ -15,8 +15,8 @@ const DESTINATION =
 const CONVERTER = /^(?:key|value)\.converter(?=$|\.)/;
 
 /**
- * Returns a config that differs between `before` and `after` and decides where `secret` is sent. A converter's
- * secret depends only on that converter's configs.
+ * Returns a config that differs between `before` and `after` and determines where `secret` is sent. A
+ * converter's secret depends only on that converter's configs.
  */
 export function changedDestination(
   secret: string,

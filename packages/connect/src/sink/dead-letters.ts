@@ -1,11 +1,11 @@
-// Applies errors.tolerance to rejected records: fails the task, skips the record, or stores it in the dead-letter
-// queue.
+// Applies errors.tolerance to rejected records: fails the task, skips the record, or stores it in the
+// dead-letter queue.
 //
 // A dead letter has the key, value and headers of the original record, byte for byte, plus Kafka Connect's
-// `__connect.errors.*` headers (KIP-298). If the dead-letter topic rejects it for its content, it is reduced until
-// the topic accepts it, and the header `__connect.errors.truncated` says what was changed.
+// `__connect.errors.*` headers (KIP-298). If the dead-letter topic rejects it for its content, it is reduced
+// until the topic accepts it, and the header `__connect.errors.truncated` lists the changes.
 //
-// Invariants: a rejected record is done only after its dead letter was acknowledged.
+// Invariants: a rejected record counts as handled only after its dead letter has been acknowledged.
 
 import { type Kafka, KafkaError, type Producer } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/consumer/record-source.ts';

@@ -1,4 +1,4 @@
-// Adapts a RecordTarget to the PartitionWriter interface, so that the runtime has one code path for all sinks.
+// Adapts a SinkWriter to the PartitionWriter interface, so that the runtime has one code path for all sinks.
 
 import type { TopicPartition } from '@moldau/client';
 import type { GatheringTarget, PartitionWriter, RecordTarget, Refuse, SinkRecord } from '../connector.ts';

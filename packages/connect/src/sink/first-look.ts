@@ -1,9 +1,10 @@
-// Probes a destination when a sink starts, so that a wrong address or wrong credentials are reported immediately.
-
 import { RetriableError } from '../connector.ts';
 import { messageOf, sentence } from './patience.ts';
 
-/** Runs the probe. A RetriableError is only logged, because the first write retries. Other errors are thrown. */
+/**
+ * Probes a destination when a sink starts, so that a wrong address or wrong credentials are reported
+ * immediately. A RetriableError is only logged, because the first write retries. Other errors are thrown.
+ */
 export async function firstLook(
   probe: () => Promise<unknown>,
   log: (message: string) => void,

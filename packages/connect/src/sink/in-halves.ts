@@ -10,8 +10,8 @@ export class SomeRefused extends RecordError {
 }
 
 /**
- * Calls `attempt` with all records. If it throws a RecordError, repeats with each half, in order. A record that
- * fails alone goes to `refuse`.
+ * Calls `attempt` with all records. If it throws a RecordError, repeats with each half, in order. A record
+ * that fails alone is passed to `reject`.
  */
 export async function inHalves<T>(
   all: readonly T[],

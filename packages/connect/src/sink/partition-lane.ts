@@ -1,13 +1,13 @@
 // Delivers one partition to the destination, one operation at a time and in offset order.
 //
-//     write ──> writer.take ──> dead letters ──> writer.settle, with retries ──> durable ──> committed
-//                                                     ^
-//           every second ─────────────────────────────┘
+//     write ──> writer.put ──> dead letters ──> writer.flush, with retries ──> durable ──> committed
+//                                                    ^
+//           every second ────────────────────────────┘
 //
 // Invariants:
-// - `durable` passes a record only when the destination has it, or when its dead letter is stored.
-// - After an operation has failed for good, the writer is never used again. Its buffers may be half consumed,
-//   so flushing it could publish incomplete data.
+// - `durable` advances past a record only when the destination has it, or when its dead letter is stored.
+// - After an operation has failed permanently, the writer is never used again. Its buffers may be partly
+//   consumed, so flushing it could publish incomplete data.
 
 import type { OwnedPartition } from '@moldau/client';
 import {
@@ -71,7 +71,7 @@ export class PartitionLane {
     };
   }
 
-  /** True after the lane was discarded or its partition was revoked. */
+  /** True after the pipeline was discarded or its partition was revoked. */
   get over(): boolean {
     return this.#signal.aborted;
   }
@@ -112,7 +112,10 @@ export class PartitionLane {
     if (fatal !== undefined) await this.#options.deadLetters.take([fatal], this.#patience, this.#signal);
   }
 
-  /** Flushes what has become due. Does nothing while another operation runs, because that one flushes too. */
+  /**
+   * Flushes the records that are due. Does nothing while another operation runs, because that operation
+   * flushes too.
+   */
   async tick(): Promise<void> {
     const writer = this.#writer;
     if (this.#pending > 0 || writer === undefined || this.over) return;
@@ -122,7 +125,7 @@ export class PartitionLane {
   /**
    * Flushes everything before the partition is revoked. Does not retry, and does not wait past the deadline.
    *
-   * @throws what the writer throws
+   * @throws any error from the writer
    */
   async end(deadline: AbortSignal): Promise<void> {
     if (this.#retrying) this.#ended.abort(new Error('the partition is being revoked'));
@@ -133,7 +136,7 @@ export class PartitionLane {
     await Promise.race([flush, aborted(deadline)]);
   }
 
-  /** Drops everything that is not in the destination. */
+  /** Drops all buffered records that have not been flushed. */
   async discard(): Promise<void> {
     if (!this.#ended.signal.aborted) this.#ended.abort(new Error('the partition was revoked'));
     await this.#enqueue(async () => {

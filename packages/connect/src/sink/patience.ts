@@ -7,11 +7,10 @@ import { KafkaError } from '@moldau/client';
 import type { Clock, Random } from '@moldau/runtime';
 import { ConnectorFailure, RetriableError, type RetryPolicy } from '../connector.ts';
 
-/** A retry policy. */
 export interface Patience extends RetryPolicy {
   readonly clock: Clock;
   readonly random: Random;
-  /** How long to retry, in ms. -1 means forever. */
+  /** How long to retry, in ms. -1 means indefinitely. */
   readonly lasts: number;
   /** Maximum backoff, in ms. */
   readonly longest: number;

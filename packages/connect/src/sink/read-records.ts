@@ -1,6 +1,7 @@
-// Records of a topic as a target gets them: through the converters, then through the transforms.
+// Converts consumed records to sink records by applying the converters and then the transforms.
 //
-// Must stay true: a record that cannot be converted is refused alone, with the step that refused it.
+// Invariants: a record that cannot be converted is rejected individually, together with the stage that
+// rejected it.
 
 import type { ConsumerRecord } from '@moldau/client';
 import type { RawRecord } from '@moldau/client/consumer/record-source.ts';
@@ -18,8 +19,8 @@ export type RawConsumerRecord = ConsumerRecord<string, Uint8Array | null, Uint8A
 const NOTHING: Data = { schema: undefined, value: null };
 
 /**
- * Converts the records from offset `from` on. As in Kafka Connect, any other error of a converter or transform is
- * the record's fault.
+ * Converts the records from offset `from` on. As in Kafka Connect, any other error of a converter or
+ * transform rejects the record.
  *
  * @throws RetriableError or ConnectorFailure, for example from a schema registry
  */
@@ -35,7 +36,7 @@ export async function readRecords(
     if (record.offset < from) continue;
     let stage: Refused['stage'] = 'KEY_CONVERTER';
     try {
-      // Most know the answer: only what has to be asked for is waited for.
+      // Most converters are synchronous, so await only if one returns a promise.
       const readKey = read(keys, record.key, record.topic);
       const key = readKey instanceof Promise ? await readKey : readKey;
       stage = 'VALUE_CONVERTER';

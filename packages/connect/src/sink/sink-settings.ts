@@ -1,4 +1,4 @@
-// What every sink can be told, by Kafka Connect's names.
+// The configs that every sink has, with Kafka Connect's names.
 
 import type { GivenSettings } from '../settings/check-settings.ts';
 import { choice, flag, list, optional, text, whole, type SettingsOf } from '../settings/setting.ts';
@@ -39,7 +39,7 @@ export const SINK_SETTINGS = {
 
 export type SinkSettings = SettingsOf<typeof SINK_SETTINGS>;
 
-/** Kafka Connect's names for what we have by another one. */
+/** Maps Kafka Connect's consumer overrides to the equivalent sink configs. */
 const OTHER_NAMES: Readonly<Record<string, string>> = {
   'consumer.override.group.id': 'group.id',
   'consumer.override.auto.offset.reset': 'auto.offset.reset',
@@ -49,7 +49,7 @@ export function withOwnNames(given: GivenSettings): GivenSettings {
   return Object.fromEntries(Object.entries(given).map(([name, value]) => [OTHER_NAMES[name] ?? name, value]));
 }
 
-/** What no single one can tell. */
+/** Validates combinations of the common sink configs. */
 export function sinkProblems(settings: SinkSettings): readonly string[] {
   const { topics, 'topics.regex': pattern, 'errors.deadletterqueue.topic.name': letters } = settings;
   const problems: string[] = [];

@@ -1,4 +1,4 @@
-// How the sink runtime classifies failures, on a real broker.
+// Tests how the sink runtime classifies failures, against a real broker.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { connect, type Kafka } from '@moldau/client';

@@ -1,12 +1,14 @@
-// One member of a sink's consumer group: reads records, converts them, delivers them and commits offsets.
+// One member of a sink's consumer group. It consumes records, converts them, delivers them and commits
+// offsets.
 //
-//     consumer ──take──> held ──convert──> PartitionLane ──> released: the partition's next batch may follow
-//                                               │ durable
-//     every offset.flush.interval.ms, and before a revocation: <┘ commit
+//     fetch ──> pause partition ──convert──> PartitionPipeline ──> resume: the next batch may follow
+//                                                  │ durable
+//     every offset.flush.interval.ms, and before a revocation: commit
 //
 // Invariants:
 // - A committed offset is durable in the destination (at-least-once delivery).
-// - A partition is held while its batch is in flight, so memory is bounded by buffer.memory plus the writers' buffers.
+// - A partition is paused while its batch is in flight, so memory is bounded by buffer.memory plus the
+//   writers' buffers.
 // - A slow partition does not block the others.
 // - A failure is retried with a visible status, or fails the task. It is never retried silently.
 
@@ -132,7 +134,11 @@ export class SinkTask {
     }, 0);
   }
 
-  /** Runs until `close`. @throws the error that failed the task */
+  /**
+   * Runs until close() is called.
+   *
+   * @throws the error that failed the task
+   */
   async run(): Promise<void> {
     const { source } = this.#consumer;
     const stop = source.onRevoke((partitions, deadline) => this.#revoke(partitions, deadline));
@@ -219,7 +225,7 @@ export class SinkTask {
     else this.#fail(error);
   }
 
-  /** Discards the lane's writer and reads the partition again from its last durable offset. */
+  /** Discards the pipeline's writer and reads the partition again from its last durable offset. */
   async #rewind(lane: PartitionLane, error: ReadAgain): Promise<void> {
     const { source } = this.#consumer;
     const { partition } = lane;
@@ -348,7 +354,7 @@ export class SinkTask {
     const lanes = partitions.flatMap((partition) => this.#lanes.get(nameOf(partition)) ?? []);
     const flush = (lane: PartitionLane): Promise<void> =>
       lane.end(deadline).catch((error: unknown) => {
-        // After a temporary failure, the next owner of the partition delivers the records.
+        // After a retriable failure, the next owner of the partition delivers the records.
         if (!(lane.over || error instanceof RetriableError || error instanceof ReadAgain)) this.#fail(error);
       });
     await Promise.all(lanes.map(flush));
@@ -365,7 +371,7 @@ export class SinkTask {
   }
 
   async #commit(lanes: readonly PartitionLane[], signal?: AbortSignal): Promise<void> {
-    // One revoked partition would fail the whole commit.
+    // One revoked partition would fail the entire commit.
     const moved = lanes.filter(
       ({ partition, durable, committed }) => !partition.signal.aborted && durable > committed,
     );

@@ -1,4 +1,4 @@
-// Decides whether a failed send is the record's fault. Sending such a record again cannot succeed.
+// Classifies a failed send. If the record itself caused the failure, sending it again cannot succeed.
 
 import { KafkaError } from '@moldau/client';
 import { DataError } from '../data/data-error.ts';
@@ -11,7 +11,7 @@ const INVALID = new Set([
   'INVALID_ARGUMENT',
 ]);
 
-/** Returns undefined if the failure is not the record's fault. */
+/** Returns undefined if the record did not cause the failure. */
 export function recordFault(error: unknown): 'too-large' | 'invalid' | undefined {
   if (error instanceof DataError) return 'invalid';
   if (!(error instanceof KafkaError)) return undefined;

@@ -1,8 +1,8 @@
-// Turns a source's record into a Kafka record: applies the transforms, then the converters. Without a
+// Turns a source's record into a Kafka record by applying the transforms and then the converters. Without a
 // converter, text is UTF-8, bytes are unchanged, and everything else is JSON.
 //
-// Invariants: transforms and converters see values in the model's representation, whatever equivalent the source
-// sent. A fault of the record is a DataError.
+// Invariants: transforms and converters see values in the data model's representation, even if the source
+// sent an equivalent one. An invalid record causes a DataError.
 
 import type { HeadersToSend, HeaderValue } from '@moldau/client';
 import type { SourceRecord } from '../connector.ts';

@@ -1,24 +1,27 @@
-// How far sources have come, kept in a compacted topic, so that who runs one next goes on there. Keys and values are Kafka Connect's:
-//
+// Stores source offsets in a compacted topic, so that a source resumes where it stopped on any worker. Keys
+// and values have Kafka Connect's format:
 //     ["access log",{"filename":"access.log"}]    { "position": 1024 }
-//
-// Must stay true: a part of a source has one key, in whatever order its fields stand.
+// Invariants: a source partition has one key, regardless of the order of its fields.
 
 import { isObject } from '../json-value.ts';
 import type { TopicEntry } from '../worker/compacted-topic.ts';
 
-/** Names what a source reads from, or how far it has come there. */
+/** A position within a source partition, for example `{ position: 1024 }`. */
 export type SourcePlace = Readonly<Record<string, unknown>>;
 
-/** Of one source. */
+/** The stored offsets of one source connector. */
 export interface SourceOffsets {
-  /** What was set last; undefined: nothing. */
+  /** Returns the last stored offset, or undefined if there is none. */
   get(of: SourcePlace): SourcePlace | undefined;
-  /** Resolves when it is stored. null forgets it. @throws KafkaError (rejects) */
+  /**
+   * Stores an offset, or deletes it if `offset` is null. Resolves when the change is durable.
+   *
+   * @throws KafkaError if the offsets topic cannot be written
+   */
   set(of: SourcePlace, offset: SourcePlace | null): Promise<void>;
 }
 
-/** In Kafka Connect's words. */
+/** An offset in the form of Kafka Connect's REST API. */
 export interface KeptOffset {
   readonly partition: unknown;
   readonly offset: unknown;
@@ -36,7 +39,7 @@ export class KeptOffsets {
     return this.#of(connector).map(({ partition, offset }) => ({ partition, offset }));
   }
 
-  /** What has to be written; null forgets it. */
+  /** Returns the record that stores an offset. A null offset gives a tombstone. */
   entry(connector: string, of: SourcePlace, offset: unknown): TopicEntry {
     return [this.#find(connector, of)?.key ?? JSON.stringify([connector, of]), offset ?? null];
   }

@@ -1,4 +1,4 @@
-// What every source can be told.
+// The configs that every source has.
 
 import { optional, text } from '../settings/setting.ts';
 import { TRANSFORM_SETTINGS } from '../transforms/plan-transforms.ts';

@@ -6,17 +6,17 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 export interface CuttingProxy {
   readonly port: number;
   /**
-   * Runs a scenario twice for each request that it sends after calling `arm`: once the request is lost, and once
-   * its response is lost. The last run has no fault.
+   * Runs a scenario twice for each request that it sends after calling `arm`. One run loses the request, and
+   * the other loses its response. The last run has no fault.
    *
-   * @param scenario its `name` is unique, and consists of letters, digits and `_`
+   * @param scenario receives a unique `name` that consists of letters, digits and `_`
    * @returns the number of requests
    */
   atEveryStep(scenario: (arm: () => void, name: string) => Promise<void>): Promise<number>;
   close(): void;
 }
 
-/** A request is what the client sends until the server responds. */
+/** Starts the proxy. All bytes that the client sends before the server responds count as one request. */
 export async function startCuttingProxy(targetPort: number): Promise<CuttingProxy> {
   let fault: { remaining: number; loses: 'request' | 'response' } | undefined;
   const sockets = new Set<Socket>();

@@ -6,6 +6,8 @@ import type { Converter } from '../converters/converter.ts';
 import { planConversion } from '../plan-conversion.ts';
 
 /**
+ * Opens a value converter.
+ *
  * @param name a short name such as `avro`, or a Java class name
  * @param config the converter's configs without the `value.converter.` prefix
  */

@@ -1,4 +1,5 @@
-// A sink as the runtime opens it, from settings as somebody writes them; and records for it. For tests of targets, without a broker.
+// Opens a sink from a raw config as the runtime does, and builds records for it. Lets tests exercise a sink
+// without a broker.
 
 import type { TopicPartition } from '@moldau/client';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
@@ -10,15 +11,19 @@ import { gathering } from '../sink/direct-writer.ts';
 import type { GivenSettings } from '../settings/check-settings.ts';
 
 export interface OpenSink extends GatheringTarget {
-  /** What it has told. */
+  /** The messages that the sink has logged. */
   readonly told: readonly string[];
   /** The records that it has produced, with their values as text. */
   readonly produced: readonly { topic: string; value: string; headers: unknown }[];
-  /** As when its offsets are altered or reset. */
+  /** Resets the destination's offsets, as the REST API does. */
   readonly forgetOffsets: (partitions?: readonly TopicPartition[]) => Promise<void>;
 }
 
-/** @throws what is wrong with the settings, or what the connector throws (rejects) */
+/**
+ * Opens a sink.
+ *
+ * @throws ConfigError, or the error that the connector throws
+ */
 export async function openSink(settings: GivenSettings): Promise<OpenSink> {
   const given = { sink: { topics: 'clicks', ...settings } };
   const [planned] = await planConnectors(given, { folder: '.', access: trustedAccess({}) });
@@ -45,7 +50,7 @@ export async function openSink(settings: GivenSettings): Promise<OpenSink> {
   };
 }
 
-/** Of the topic `clicks`, partition 0. */
+/** Returns a record of partition 0 of the topic `clicks`. */
 export function sinkRecord(offset: number, key: unknown, value: unknown): SinkRecord {
   const headers = new Map() as never;
   return {
@@ -59,7 +64,7 @@ export function sinkRecord(offset: number, key: unknown, value: unknown): SinkRe
   };
 }
 
-/** Gives records to a target until it has them. Resolves to offsets that were refused, with why. */
+/** Writes and flushes records. Resolves to the rejections, each as `offset: message`. */
 export async function bring(
   writer: PartitionWriter,
   records: readonly SinkRecord[],

@@ -1,4 +1,4 @@
-// A schema registry for tests: the part of Confluent's documented API that converters use, in memory.
+// An in-memory schema registry for tests. It implements the part of Confluent's API that the converters use.
 
 import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
@@ -23,11 +23,11 @@ interface Stored {
 export interface TestRegistry extends AsyncDisposable {
   readonly url: string;
   readonly subjects: readonly string[];
-  /** How many it has answered. */
+  /** The number of requests received. */
   readonly requests: number;
-  /** Answered to everything, unless 200. */
+  /** If not 200, every request fails with this status. */
   status: number;
-  /** The number of the schema. */
+  /** Registers a schema and returns its id. */
   add(subject: string, type: string, schema: string, references?: readonly Reference[]): number;
 }
 

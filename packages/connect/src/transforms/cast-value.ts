@@ -16,11 +16,15 @@ export type CastType = Exclude<SchemaType, 'bytes' | 'array' | 'map' | 'struct' 
 const INTEGER = /^[+-]?\d{1,100}$/;
 const FLOAT = /^[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?[fFdD]?|NaN|Infinity)$/;
 
-/** @param schema the value's schema @throws DataError */
+/**
+ * Casts a value. `schema` is the value's current schema.
+ *
+ * @throws DataError if the value cannot be cast
+ */
 export function castValue(value: unknown, schema: DataSchema | undefined, to: CastType): unknown {
   if (value === null || value === undefined) return null;
   const result = castScalar(value, schema, to);
-  // Without a schema, only the text `10.0` records that a whole number is a float.
+  // Without a schema, only the text `10.0` shows that an integral value is a float.
   const schemaless = schema === undefined && (to === 'float' || to === 'double') && Number.isFinite(result);
   return schemaless ? toPayload({ type: to }, result) : result;
 }

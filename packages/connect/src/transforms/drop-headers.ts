@@ -1,4 +1,4 @@
-// DropHeaders: headers by their names.
+// DropHeaders: removes headers by name.
 
 import { list } from '../settings/setting.ts';
 import { defineTransform } from './transform.ts';

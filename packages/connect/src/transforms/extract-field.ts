@@ -1,4 +1,5 @@
-// ExtractField: replaces a struct with one of its fields.
+// The transforms that change the fields of a key or value. ExtractField replaces a struct with one of its
+// fields.
 
 import { fieldPath } from '../data/field-path.ts';
 import { type Data, getField } from '../data/schema.ts';

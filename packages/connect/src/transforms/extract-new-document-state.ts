@@ -53,7 +53,11 @@ function typed(value: unknown): Data {
   return { schema, value: conform(schema, value) };
 }
 
-/** parseJson() has limited the depth. @throws DataError */
+/**
+ * Converts Extended JSON to the data model. parseJson() has already limited the depth.
+ *
+ * @throws DataError for an unsupported BSON type
+ */
 function fromExtendedJson(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(fromExtendedJson);
   if (!isPlainObject(value)) return value;

@@ -1,4 +1,4 @@
-// Filter: drops records, those for which its predicate is true.
+// The transforms that drop records. Filter drops every record that its predicate selects.
 
 import { defineTransform } from './transform.ts';
 

@@ -1,4 +1,4 @@
-// HeaderFrom: copies or moves fields to headers, as text.
+// The transforms that change headers. HeaderFrom copies or moves fields to headers, as text.
 
 import type { HeaderValue } from '@moldau/client';
 import { getField, remembered } from '../data/schema.ts';

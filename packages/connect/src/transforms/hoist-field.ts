@@ -1,4 +1,4 @@
-// HoistField: an object with one field, in place of the value of that field.
+// HoistField: wraps the key or value in a struct with one field.
 
 import { remembered } from '../data/schema.ts';
 import { text } from '../settings/setting.ts';

@@ -1,4 +1,4 @@
-// InsertHeader: the same header on every record.
+// InsertHeader: adds a constant header to every record.
 
 import { anyText, text } from '../settings/setting.ts';
 import { defineTransform } from './transform.ts';

@@ -1,19 +1,20 @@
-// Regular expressions as they stand in settings for Java, and what Java puts in place of what they find: $1, ${name}, \$ for a dollar.
+// Compiles Java regular expressions from configs, and applies Java's replacement syntax: $1, ${name}, and \$
+// for a dollar sign.
 
-/** Without the flag u JavaScript takes these for letters. */
+/** Java escapes that JavaScript would read as plain letters without the `u` flag. */
 const ONLY_JAVA = /\\[pPQEAzZGhHRX]/;
 
-/** undefined: it is none, or has what only Java knows, such as possessive quantifiers. */
+/** Returns undefined if the pattern is invalid or uses Java-only syntax, such as possessive quantifiers. */
 export function javaPattern(pattern: string): RegExp | undefined {
   const [, flags = '', rest = ''] = /^(?:\(\?([ims]+)\))?([^]*)$/.exec(pattern)!;
-  // Java's classes may be cut with others: [a-z&&[^b]].
+  // Java supports character class intersections, such as [a-z&&[^b]].
   if (rest.includes('&&')) return undefined;
   try {
     return new RegExp(rest, `${flags}u`);
   } catch {
     if (ONLY_JAVA.test(rest)) return undefined;
   }
-  // Java takes a character behind a backslash for itself where the flag u forbids it.
+  // Java allows escaping any punctuation character, which the `u` flag forbids. Retry without the flag.
   try {
     return new RegExp(rest, flags);
   } catch {
@@ -21,12 +22,12 @@ export function javaPattern(pattern: string): RegExp | undefined {
   }
 }
 
-/** The same, for the whole text. */
+/** Returns a pattern that must match the entire text. */
 export function wholeOf(pattern: RegExp): RegExp {
   return new RegExp(`^(?:${pattern.source})$`, pattern.flags.replace('m', ''));
 }
 
-/** As Matcher.replaceFirst. */
+/** Equivalent to Java's Matcher.replaceFirst. */
 export function replaceFirst(text: string, pattern: RegExp, replacement: string): string {
   return text.replace(pattern, (...found: readonly unknown[]) => {
     const last = found.at(-1);
@@ -37,7 +38,7 @@ export function replaceFirst(text: string, pattern: RegExp, replacement: string)
       (_, escaped?: string, name?: string, digits?: string) => {
         if (escaped !== undefined) return escaped;
         if (name !== undefined) return named[name] ?? '';
-        // As many digits as there are groups for: $12 may be the first one and a 2.
+        // Use only as many digits as form a valid group number. `$12` may mean group 1 followed by a 2.
         let length = digits!.length;
         while (length > 1 && Number(digits!.slice(0, length)) >= groups) length--;
         return `${(found[Number(digits!.slice(0, length))] as string | undefined) ?? ''}${digits!.slice(length)}`;

@@ -1,4 +1,5 @@
-// Every transform and predicate against what Apache Kafka's own made of the same records: kafka-transforms.golden.jsonl, written by test/connect/KafkaTransforms.java.
+// Compares every transform and predicate with the output of Apache Kafka's implementation for the same
+// records. test/connect/KafkaTransforms.java generates kafka-transforms.golden.jsonl.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
@@ -33,7 +34,7 @@ interface Case {
 
 interface SettingsOfClass {
   readonly class: string;
-  /** Names to defaults. */
+  /** The default value of each config, by name. */
   readonly kafka: Readonly<Record<string, string>>;
 }
 
@@ -54,7 +55,7 @@ function written(data: Data): unknown {
   return bytes === null ? null : JSON.parse(Buffer.from(bytes).toString());
 }
 
-/** Kafka writes `optional: false`, which means nothing. */
+/** Removes `optional: false`, which Kafka writes although it is the default. */
 function bare(value: unknown): unknown {
   return JSON.parse(JSON.stringify(value), (key, each: unknown) =>
     key === 'optional' && each === false ? undefined : each,

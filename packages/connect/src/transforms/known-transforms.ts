@@ -1,4 +1,4 @@
-// Which transforms there are: all that Kafka Connect 4.3 comes with, and some of Debezium's and Confluent's.
+// The built-in transforms: all that ship with Kafka Connect 4.3, and some of Debezium's and Confluent's.
 
 import { cast } from './cast.ts';
 import { dropHeaders } from './drop-headers.ts';

@@ -1,9 +1,10 @@
-// The transforms of a connector, as its settings say, made one:
+// Validates a connector's transforms and predicates, and composes them into one function:
 //
-//     transforms: mask, drop                      in this order
-//     transforms.mask.type: MaskField$Value       and its own settings
+//     transforms: mask, drop                      applied in this order
+//     transforms.mask.type: MaskField$Value       followed by the transform's configs
 //     transforms.drop.type: Filter
-//     transforms.drop.predicate: tests            only where it is true; with `negate: true` where it is not
+//     transforms.drop.predicate: tests            applied only if the predicate is true (false with `negate:
+//                                                 true`)
 //     predicates: tests
 //     predicates.tests.type: TopicNameMatches
 
@@ -25,7 +26,7 @@ export const TRANSFORM_SETTINGS = {
   }),
 };
 
-/** Of every transform. */
+/** The configs that every transform has. */
 export const OF_ALL_TRANSFORMS = {
   type: text('which transform it is'),
   predicate: optional(text('the name of a condition; without it the transform is for every record')),
@@ -39,7 +40,7 @@ export interface NamedSteps {
   readonly predicates: readonly string[];
 }
 
-/** undefined: there are none. What is wrong goes to `problems`. */
+/** Returns undefined if no transforms are configured. Appends validation errors to `errors`. */
 export function planTransforms(
   { transforms, predicates }: NamedSteps,
   given: GivenSettings,
@@ -132,7 +133,7 @@ function planStep(
   return (record) => (condition(record) === negate ? record : transform(record));
 }
 
-/** Its last word; '' when there is none. */
+/** Returns the configured type without Kafka's package name, or '' if it is not set. */
 function typeOf(given: GivenSettings, prefix: string): string {
   const type = given[`${prefix}type`];
   return typeof type === 'string' ? type.replace(CLASSES, '') : '';

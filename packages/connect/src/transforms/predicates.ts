@@ -1,4 +1,4 @@
-// Predicates: for which records a transform is.
+// The built-in predicates, which select the records that a transform applies to (KIP-585).
 
 import { type Settings, type SettingsOf, text } from '../settings/setting.ts';
 import { javaPattern, wholeOf } from './java-pattern.ts';

@@ -1,4 +1,4 @@
-// RegexRouter: another topic, made of the old one.
+// The transforms that change a record's topic. RegexRouter rewrites the topic name with a regular expression.
 
 import { anyText, text } from '../settings/setting.ts';
 import { javaPattern, replaceFirst, wholeOf } from './java-pattern.ts';

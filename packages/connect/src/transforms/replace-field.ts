@@ -15,7 +15,8 @@ export const replaceField = definePartTransform({
     renames: list('new names, as old:new', { default: [] }),
     ...NULL_TO_DEFAULT,
   },
-  // Kafka removed these in 4.0 and now ignores them, which passes on the fields that they were meant to hide.
+  // Kafka 4.0 removed these aliases and ignores them, which lets through the fields that they were meant to
+  // hide.
   aliases: { blacklist: 'exclude', whitelist: 'include' },
   check({ renames }) {
     const invalid = renames.find((each) => !/^[^:]+:[^:]+$/.test(each));

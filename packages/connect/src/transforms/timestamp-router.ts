@@ -1,4 +1,4 @@
-// TimestampRouter: a topic for each day, hour or month.
+// TimestampRouter: adds the record's timestamp to the topic name, for example to get one topic per day.
 
 import { DataError } from '../data/data-error.ts';
 import { dateFormatProblem, JavaDateFormat } from '../data/java-date-format.ts';

@@ -87,7 +87,11 @@ export const NULL_TO_DEFAULT = {
   }),
 };
 
-/** @throws DataError if the data is not a struct or a schemaless object */
+/**
+ * Returns the data as a struct.
+ *
+ * @throws DataError if the data is not a struct or a schemaless object
+ */
 export function requireStruct({ schema, value }: Data): object {
   if (schema !== undefined && schema.type !== 'struct')
     throw new DataError(`Expected a struct, but the schema's type is ${schema.type}.`);

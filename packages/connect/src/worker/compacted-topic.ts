@@ -1,29 +1,31 @@
-// A compacted topic as what its workers have in common: every worker reads all of it, in order, and goes on reading; what one writes all see.
+// A compacted topic that holds state shared by all workers, like Kafka Connect's KafkaBasedLog. Every worker
+// reads the entire topic and keeps following it.
 //
-//     write ──> topic ──> the reading loop of every worker ──> `take(key, value)` ──> `write` resolves
+//     write ──> topic ──> read loop of every worker ──> onRecord(key, value) ──> write resolves
 //
-// Must stay true: what `write` has resolved for was taken by this worker; records are taken in the order of their partition, those that were there at the start before
-// `open` resolves.
+// Invariants:
+// - write() resolves only after this worker has applied the record.
+// - Records are applied in partition order. Existing records are applied before open() resolves.
 
 import { type Consumer, type Kafka, KafkaError, type Producer } from '@moldau/client';
 
 export interface CompactedTopicPlan {
   readonly topic: string;
-  /** When it has to be made. */
+  /** The partition count, used if the topic must be created. */
   readonly partitions: number;
   readonly replicationFactor?: number | undefined;
 }
 
-/** Where sources keep how far they have come, unless another is named. Kafka Connect's name and size. */
+/** The default topic for source offsets, with Kafka Connect's name and partition count. */
 export const OFFSETS_TOPIC = {
   topic: 'connect-offsets',
   partitions: 25,
 } as const satisfies CompactedTopicPlan;
 
-/** A key and its value; null deletes the key. */
+/** A key and its value. A null value deletes the key. */
 export type TopicEntry = readonly [key: string, value: unknown];
 
-/** `old`: it was there before this worker read the topic. A value of null says that the key has gone. */
+/** Applies a record. `isReplay` is true for records that existed at startup. A null value is a tombstone. */
 export type TakeRecord = (key: string, value: unknown, old: boolean) => void;
 
 interface Waiter {
@@ -37,12 +39,12 @@ const MOST_RECORDS = 1000;
 export class CompactedTopic {
   readonly topic: string;
   readonly partitions: number;
-  /** Settles when nothing is read any more; rejects with why, unless it was closed. */
+  /** Settles when the read loop stops. Resolves after close(), and otherwise rejects with the error. */
   readonly ended: Promise<void>;
   readonly #producer: Producer;
   readonly #consumer: Consumer;
   readonly #take: TakeRecord;
-  /** The offset behind what was taken, by partition. */
+  /** The offset after the last applied record, by partition. */
   readonly #taken = new Map<number, number>();
   #waiters: readonly Waiter[] = [];
   #old = true;
@@ -58,11 +60,15 @@ export class CompactedTopic {
       from: 'earliest',
     });
     this.ended = this.#read();
-    // Whoever runs the worker hears of it from `ended`.
+    // Prevents an unhandled rejection. The caller observes the error through `ended`.
     this.ended.catch(() => {});
   }
 
-  /** Makes the topic where it is missing, and reads all that is in it. @throws KafkaError; Error when the topic is not compacted */
+  /**
+   * Creates the topic if it is missing, and reads it to the end.
+   *
+   * @throws KafkaError, or an Error if the topic is not compacted
+   */
   static async open(
     kafka: Kafka,
     producer: Producer,
@@ -76,7 +82,11 @@ export class CompactedTopic {
     return topic;
   }
 
-  /** Resolves when this worker has taken it, too. @throws KafkaError (rejects) */
+  /**
+   * Produces a record, and resolves when this worker has read it back.
+   *
+   * @throws KafkaError
+   */
   async write([key, value]: TopicEntry): Promise<void> {
     const { partition, offset } = await this.#producer.send(this.topic, {
       key: Buffer.from(key),
@@ -89,7 +99,11 @@ export class CompactedTopic {
     await this.#consumer.close();
   }
 
-  /** Resolves when all that is there now was taken. @throws KafkaError (rejects) */
+  /**
+   * Resolves when all records that the topic has now have been applied.
+   *
+   * @throws KafkaError
+   */
   async caughtUp(): Promise<void> {
     const all = Array.from({ length: this.partitions }, (_, partition) => ({ topic: this.topic, partition }));
     const [begins, ends] = await Promise.all([
@@ -144,14 +158,14 @@ export class CompactedTopic {
     try {
       if (value instanceof Uint8Array) parsed = JSON.parse(Buffer.from(value).toString());
     } catch {
-      // Not ours, and not Kafka Connect's.
+      // Ignore a record that is not JSON. Neither Moldau nor Kafka Connect wrote it.
       return;
     }
     this.#take(Buffer.from(key).toString(), parsed, this.#old);
   }
 }
 
-/** How many partitions it has. */
+/** Creates the topic or verifies that it is compacted, and returns its partition count. */
 async function prepare(
   { admin }: Kafka,
   { topic, partitions, replicationFactor }: CompactedTopicPlan,

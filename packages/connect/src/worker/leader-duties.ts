@@ -1,6 +1,7 @@
-// What the worker that decides owes the others, as records that are missing: its own name, slots for tasks, the states of connectors, and an end to states of what has gone.
+// Computes the records that the leader must write: its own address, the slots of tasks, the status of each
+// connector, and tombstones for the statuses of deleted connectors and tasks.
 //
-// Must stay true: pure; when all of these records are stored, none is missing.
+// Invariants: the functions are pure. Once all returned records are stored, they return no more.
 
 import type { TopicEntry } from './compacted-topic.ts';
 import {
@@ -20,14 +21,14 @@ import {
 import { type Shares, slotForTask, type SlotLoad } from './work-shares.ts';
 
 export interface Leader {
-  /** Its name: where it is reached. */
+  /** The leader's address, which is also its worker id. */
   readonly worker: string;
   readonly shares: Shares;
-  /** How many tasks a connector wants, or why it cannot run. */
+  /** Returns the number of tasks that a connector needs, or an error message if it cannot run. */
   readonly tasksOf: (connector: StoredConnector) => number | string;
 }
 
-/** Of the topic of configurations. */
+/** Returns the records that the config topic lacks. */
 export function missingConfigs(connectors: StoredConnectors, leader: Leader): readonly TopicEntry[] {
   const { all } = connectors;
   const tasks = new Map<number, number>();
@@ -48,7 +49,7 @@ export function missingConfigs(connectors: StoredConnectors, leader: Leader): re
   return missing;
 }
 
-/** Of the topic of states. */
+/** Returns the records that the status topic lacks. */
 export function missingStates(
   connectors: StoredConnectors,
   states: StoredStates,
@@ -80,7 +81,7 @@ function stateOf({ target }: StoredConnector): State {
   return target === 'STARTED' ? 'RUNNING' : target;
 }
 
-/** Which slots have tasks, and who ran them last. */
+/** Returns each slot that has tasks, with the worker that last ran them. */
 export function slotLoads(connectors: StoredConnectors, states: StoredStates): readonly SlotLoad[] {
   const loads = new Map<number, SlotLoad>();
   for (const { name, slots } of connectors.all)

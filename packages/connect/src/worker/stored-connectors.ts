@@ -1,13 +1,14 @@
-// What the topic of configurations says: which connectors there are, with what settings, how they are meant to be, and who leads. Keys and values are Kafka Connect's, so
-// that a worker of ours goes on with what Kafka Connect's workers have left:
+// The state in the config topic: the connectors, their configs and target states, and the leader. Keys and
+// values have Kafka Connect's format, so a Moldau worker can resume what Kafka Connect's workers stored:
 //
-//     connector-NAME      { properties: { … } }                    null: the connector is deleted
-//     target-state-NAME   { state, "state.v2" }                    STARTED where there is none
-//     commit-NAME         { tasks: 2, slots: [0, 3] }              its tasks; `slots`, which are ours, say who runs them (work-shares.ts)
-//     restart-connector-NAME, logger-cluster-NAME                  requests to all workers, of no meaning later
-//     leader              { worker_id }                            ours: which worker decides, as host:port
+//     connector-NAME           { properties: { … } }         null deletes the connector
+//     target-state-NAME        { state, "state.v2" }         STARTED if absent
+//     commit-NAME              { tasks: 2, slots: [0, 3] }   the tasks. `slots` (Moldau only) assigns them
+//     restart-connector-NAME   a request to all running workers, ignored on replay
+//     logger-cluster-NAME      likewise
+//     leader                   { worker_id }                 Moldau only: the leader, as host:port
 //
-// Must stay true: pure; the same records in the same order are the same state in every worker.
+// Invariants: there is no I/O. The same records in the same order give the same state on every worker.
 
 import { isObject } from '../json-value.ts';
 import type { TopicEntry } from './compacted-topic.ts';
@@ -19,7 +20,7 @@ export interface StoredConnector {
   readonly name: string;
   readonly config: ConnectorConfig;
   readonly target: TargetState;
-  /** Of each task. */
+  /** The slot of each task. */
   readonly slots: readonly number[];
 }
 
@@ -27,7 +28,7 @@ export interface RestartRequest {
   readonly connector: string;
   readonly includeTasks: boolean;
   readonly onlyFailed: boolean;
-  /** This one alone. */
+  /** Restarts only this task. */
   readonly task?: number;
 }
 
@@ -36,7 +37,7 @@ export const configRecord = (name: string, config: ConnectorConfig | null): Topi
   config === null ? null : { properties: config },
 ];
 
-/** Workers before Kafka 3.5 know no STOPPED. */
+/** Workers before Kafka 3.5 do not know STOPPED, so `state` says PAUSED for them. */
 export const targetRecord = (name: string, target: TargetState | null): TopicEntry => [
   `target-state-${name}`,
   target === null ? null : { state: target === 'STOPPED' ? 'PAUSED' : target, 'state.v2': target },
@@ -58,13 +59,13 @@ export const loggerRecord = (name: string, level: string): TopicEntry => [
   { level },
 ];
 
-/** What is asked of all workers at once. */
+/** Handles requests that are broadcast to all workers. */
 export interface WorkerRequests {
   restart(request: RestartRequest): void;
   logLevel(logger: string, level: string): void;
 }
 
-/** Each comes and goes with a record of its own. */
+/** Each of these is set and deleted by a separate record. */
 interface Parts {
   readonly config?: ConnectorConfig | undefined;
   readonly target?: TargetState | undefined;
@@ -80,7 +81,7 @@ export class StoredConnectors {
     this.#requests = requests;
   }
 
-  /** The worker that decides, as host:port. */
+  /** The leader, as host:port. */
   get leader(): string | undefined {
     return this.#leader;
   }
@@ -136,7 +137,7 @@ function targetOf(value: unknown): TargetState | undefined {
   return value === 'STARTED' || value === 'PAUSED' || value === 'STOPPED' ? value : undefined;
 }
 
-/** Kafka Connect's workers say how many tasks there are, and not where. */
+/** Records from Kafka Connect's workers have a task count but no slots. */
 function slotsOf(value: unknown): readonly number[] | undefined {
   return Array.isArray(value) && value.every((slot) => Number.isInteger(slot))
     ? (value as number[])

@@ -1,5 +1,5 @@
-// What the topic of states says: how connectors and tasks are, and which topics they use. Keys and values are Kafka Connect's:
-//
+// The state in the status topic: the status of connectors and tasks, and their active topics. Keys and values
+// have Kafka Connect's format:
 //     status-connector-NAME, status-task-NAME-0    { state, trace, worker_id, generation }
 //     status-topic-TOPIC:connector-NAME            { topic: { name, connector, task, discoverTimestamp } }
 
@@ -10,18 +10,18 @@ export type State = 'RUNNING' | 'PAUSED' | 'STOPPED' | 'FAILED' | 'UNASSIGNED' |
 
 export interface StoredState {
   readonly state: State;
-  /** Why it has failed; of a task that runs: what is in its way. */
+  /** The error of a failed task, or the error that a running task is retrying. */
   readonly trace: string | null;
-  /** Where the worker is reached, as host:port. */
+  /** The worker's address, as host:port. */
   readonly worker_id: string;
-  /** Kafka Connect's workers want a number. */
+  /** Unused, but Kafka Connect's workers require a number. */
   readonly generation: number;
 }
 
 export const connectorKey = (connector: string): string => `status-connector-${connector}`;
 export const taskKey = (connector: string, task: number): string => `status-task-${connector}-${task}`;
 const TOPIC = 'status-topic-';
-/** Between a topic, whose name has no colon, and the connector that uses it. */
+/** Separates the topic from the connector in an active-topic key. Topic names cannot contain a colon. */
 const USER = ':connector-';
 
 export function topicRecord(topic: string, connector: string, task: number, now: number): TopicEntry {
@@ -29,7 +29,7 @@ export function topicRecord(topic: string, connector: string, task: number, now:
   return [`${TOPIC}${topic}${USER}${connector}`, value];
 }
 
-/** The connector of a record that says which topic it uses; undefined: of another record. */
+/** Returns the connector of an active-topic key, or undefined for any other key. */
 export function userOfTopic(key: string): string | undefined {
   return key.startsWith(TOPIC) ? key.slice(key.indexOf(USER) + USER.length) : undefined;
 }
@@ -54,13 +54,13 @@ export class StoredStates {
     return this.#state(taskKey(connector, task));
   }
 
-  /** Keys of the topics that it uses, by their names. */
+  /** Returns the status keys of a connector's active topics, by topic name. */
   topics(connector: string): ReadonlyMap<string, string> {
     const keys = [...this.#values.keys()].filter((key) => userOfTopic(key) === connector);
     return new Map(keys.map((key) => [key.slice(TOPIC.length, key.indexOf(USER)), key]));
   }
 
-  /** Whether the record would change nothing. */
+  /** Returns true if the record is already stored. */
   has([key, value]: TopicEntry): boolean {
     return JSON.stringify(this.#values.get(key) ?? null) === JSON.stringify(value);
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type SlotLoad, shareSlots, slotForTask } from './work-shares.ts';
 
-/** Tasks by worker. */
+/** Returns the number of tasks that each worker is assigned. */
 function tasks(workers: readonly string[], loads: readonly SlotLoad[]): Record<string, number> {
   const shares = shareSlots(workers, 25, loads);
   assert.deepEqual(

@@ -1,17 +1,21 @@
-// Who runs which tasks. Each task has a slot, and a slot is a partition of the topic of offsets: the workers are a consumer group of that topic, and whoever has a partition
-// runs the tasks of its slot. So a worker that dies loses them as a consumer loses partitions, and a task never has two workers that both count.
+// Assigns tasks to workers. Each task has a slot, and each slot is a partition of the offsets topic. The
+// workers form a consumer group on that topic, and the owner of a partition runs the tasks in its slot. A
+// worker that dies therefore loses its tasks as a consumer loses its partitions, and a task never has two
+// valid owners.
 //
-// Must stay true: every slot has one worker; tasks stay where they ran unless a worker would have two more than another.
+// Invariants:
+// - Every slot has exactly one worker.
+// - Tasks stay on their previous worker, unless it would have at least two tasks more than another.
 
 /** A slot that has tasks. */
 export interface SlotLoad {
   readonly slot: number;
   readonly tasks: number;
-  /** Who ran them last. */
+  /** The worker that last ran the tasks. */
   readonly worker?: string | undefined;
 }
 
-/** Slots by worker. */
+/** The slots of each worker. */
 export type Shares = ReadonlyMap<string, readonly number[]>;
 
 class Share {
@@ -27,7 +31,7 @@ class Share {
   }
 }
 
-/** Divides slots 0 to `count` - 1. */
+/** Assigns slots 0 to `count` - 1 to the workers. */
 export function shareSlots(workers: readonly string[], count: number, loads: readonly SlotLoad[]): Shares {
   const shares = workers.map((worker) => new Share(worker));
   const least = (): Share => shares.reduce((a, b) => (b.tasks < a.tasks ? b : a));
@@ -43,7 +47,7 @@ export function shareSlots(workers: readonly string[], count: number, loads: rea
     if (moved < 0) break;
     to.loads.push(...from.loads.splice(moved, 1));
   }
-  // Those without tasks, so that each worker has some for the next ones.
+  // Distribute the empty slots too, so that each worker has slots for future tasks.
   const taken = new Set(loads.map(({ slot }) => slot));
   for (let slot = 0; slot < count; slot++)
     if (!taken.has(slot))
@@ -51,7 +55,11 @@ export function shareSlots(workers: readonly string[], count: number, loads: rea
   return new Map(shares.map(({ worker, loads: own }) => [worker, own.map(({ slot }) => slot)]));
 }
 
-/** For one task more: of the worker that has the fewest, the slot that has the fewest. `tasks`: by slot. */
+/**
+ * Returns the slot for a new task: the least loaded slot of the least loaded worker.
+ *
+ * @param tasks the number of tasks in each slot
+ */
 export function slotForTask(shares: Shares, tasks: ReadonlyMap<number, number>): number {
   const of = (slot: number): number => tasks.get(slot) ?? 0;
   const sum = (slots: readonly number[]): number => slots.reduce((total, slot) => total + of(slot), 0);

@@ -1,11 +1,13 @@
-// This worker as a member of the group of workers: which slots are its own, and whether it is the one that decides.
+// This worker's membership in the worker group: the slots that it owns, and whether it is the leader.
 //
-//     joining ──> running: `slots` and `leads` count ──another comes or goes──> sources are stopped ──> joining
+//     joining ──> running (`slots` and `isLeader` are valid) ──rebalance──> sources are stopped ──> joining
 //
-// The members subscribe to the topics of configurations and of offsets, and read neither as members: a partition of the second is a slot, the one of the first the right to decide. The
-// group's leader, which shares the slots out, gives that to itself, since it knows who has what.
+// Members subscribe to the config and offsets topics, but do not consume them through the group. Each
+// partition of the offsets topic is a slot. The single partition of the config topic stands for leadership.
+// The group leader assigns that partition to itself, because it knows the full assignment.
 //
-// Must stay true: a source is stopped before another worker can have its slot. Sinks go on meanwhile: in their own consumer groups partitions have one owner, whoever else is there.
+// Invariants: a source is stopped before another worker can own its slot. Sinks keep running during a
+// rebalance, because their own consumer groups guarantee one owner per partition.
 
 import type { Kafka } from '@moldau/client';
 import { createMembership } from '@moldau/client/consumer/group/create-membership.ts';
@@ -16,17 +18,17 @@ import { shareSlots, type Shares, type SlotLoad } from './work-shares.ts';
 export interface WorkerGroupOptions {
   readonly kafka: Kafka;
   readonly group: string;
-  /** This worker's name among the others: where it is reached, as host:port. */
+  /** This worker's id, which is its address as host:port. */
   readonly worker: string;
   readonly configs: string;
   readonly offsets: string;
   readonly sessionTimeout: number;
   readonly loads: () => readonly SlotLoad[];
-  /** Resolves when no source of this worker runs any more. */
+  /** Stops this worker's sources, and resolves when they have stopped. */
   readonly stopSources: () => Promise<void>;
-  /** What it has is certain, and may be other than before. */
+  /** Called when a rebalance has completed. The assignment may have changed. */
   readonly settled: () => void;
-  /** Two workers have the same name. */
+  /** Called if two workers have the same id. */
   readonly twice: () => void;
   readonly failed: (error: Error) => void;
 }
@@ -56,7 +58,7 @@ export class WorkerGroup {
     this.#membership.subscribe([configs, offsets]);
   }
 
-  /** Whether `slots` and `leads` are certain. */
+  /** True if no rebalance is in progress, so that `slots` and `isLeader` are valid. */
   get running(): boolean {
     return this.#membership.state.state === 'running';
   }
@@ -69,7 +71,7 @@ export class WorkerGroup {
     return this.running && this.#leads;
   }
 
-  /** Who has which slots, as the one that leads has decided. */
+  /** The slots of all workers. Known only on the leader. */
   get shares(): Shares {
     return this.#shares;
   }
@@ -81,7 +83,7 @@ export class WorkerGroup {
           if (topic === this.#options.offsets) this.#slots.add(partition);
           else this.#leads = true;
       },
-      // All of them: the protocol is the eager one.
+      // The protocol is eager, so all partitions are revoked.
       revoke: async () => {
         await this.#options.stopSources();
         this.#forget();
@@ -101,7 +103,7 @@ export class WorkerGroup {
     });
   }
 
-  /** Resolves when the group is not between two states. */
+  /** Resolves when no rebalance is in progress. */
   async rest(): Promise<void> {
     if (!this.running) await new Promise<void>((resolve) => this.#waiting.push(resolve));
   }
@@ -122,7 +124,7 @@ export class WorkerGroup {
       name: 'moldau-connect',
       userData: Buffer.from(worker),
       assign: (topics, members) => {
-        // Of two with one name the first works: they could not be told apart.
+        // Workers with the same id cannot be distinguished, so only the first one gets slots.
         const byName = new Map(members.toReversed().map((member) => [nameOf(member), member.memberId]));
         if (byName.size < members.length) twice();
         this.#shares = shareSlots([...byName.keys()], topics.get(offsets) ?? 0, loads());

@@ -1,9 +1,9 @@
-// The tasks that this worker runs: started, stopped and started again until they are those that are wanted.
+// Starts, stops and restarts this worker's tasks so that they match the assigned ones.
 //
 //     opening (UNASSIGNED) ──> RUNNING ──> closed
-//            └────────────────────┴──> FAILED, until it is restarted or gets other settings
+//            └────────────────────┴──> FAILED, until it is restarted or reconfigured
 //
-// Must stay true: a task begins when the one that had its place has ended.
+// Invariants: a task starts only after the previous instance of that task has stopped.
 
 import type { RunningConnector } from '../running-connector.ts';
 import { messageOf } from '../sink/patience.ts';
@@ -18,16 +18,16 @@ export interface WantedTask {
 export type TaskState = 'UNASSIGNED' | 'RUNNING' | 'FAILED';
 
 export interface WorkerTasksOptions {
-  /** @throws why it cannot run (rejects) */
+  /** Starts a task. Rejects if the task cannot run. */
   readonly open: (wanted: WantedTask) => Promise<RunningConnector>;
-  /** The state of some task is another one. */
+  /** Called when the state of a task has changed. */
   readonly changed: () => void;
 }
 
 export class WorkerTasks {
   readonly #options: WorkerTasksOptions;
   readonly #tasks = new Map<string, WorkerTask>();
-  /** Those that have been closed, until they have ended. */
+  /** Tasks that were closed and have not stopped yet. */
   readonly #ending = new Map<string, Promise<void>>();
 
   constructor(options: WorkerTasksOptions) {
@@ -56,7 +56,7 @@ export class WorkerTasks {
     }
   }
 
-  /** Resolves when they have ended. */
+  /** Stops the tasks that match the predicate, and resolves when they have stopped. */
   async stop(which: (task: WorkerTask) => boolean): Promise<void> {
     await Promise.all([...this.#tasks].filter(([, task]) => which(task)).map(([name]) => this.#end(name)));
   }
@@ -112,7 +112,7 @@ export class WorkerTask {
     return this.#running === undefined ? 'UNASSIGNED' : 'RUNNING';
   }
 
-  /** Why it has failed, or what its target says while it is tried again. */
+  /** The error of a failed task, or the error that a running task is retrying. */
   get trouble(): string | undefined {
     return this.#failure ?? this.#running?.status().trouble;
   }

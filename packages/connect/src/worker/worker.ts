@@ -1,11 +1,12 @@
-// One worker of several that share connectors, as Kafka Connect's distributed mode has them. Nothing is sent from worker to worker but forwarded REST requests: what all have to know
-// lies in three compacted topics, and each worker keeps to it.
+// One worker of a Connect cluster, as in Kafka Connect's distributed mode. Workers share state through three
+// compacted topics. Their only direct traffic is forwarded REST requests.
 //
-//     REST ──> the worker that decides ──write──> connect-configs ──> every worker: which of these tasks are in my slots? ──> starts and stops them
-//                                                                                                                              │
-//     REST <── every worker <────────────────── connect-status <── how they are ──────────────────────────────────────────────┘
+//     REST ──> leader ──write──> connect-configs ──> every worker starts and stops the tasks in its slots
+//                                                                     │
+//     REST <── any worker <── connect-status <──── task status ───────┘
 //
-// Must stay true: what the topics say and what runs are compared again and again (`#settle`), and only the difference is acted upon: so nothing depends on a message that was missed.
+// Invariants: `#reconcile` repeatedly compares the topics with what is running, and acts only on the
+// difference. No behaviour depends on receiving one particular message.
 
 import type { Kafka, Producer } from '@moldau/client';
 import type { Timer } from '@moldau/runtime';
@@ -28,39 +29,42 @@ import { type WantedTask, type WorkerTask, WorkerTasks } from './worker-tasks.ts
 
 export interface WorkerOptions {
   readonly kafka: Kafka;
-  /** Where its REST interface is reached by the others, as host:port: its name. */
+  /** The host:port at which other workers reach this worker's REST API. It is also the worker id. */
   readonly worker: string;
-  /** Workers of one group share their connectors. */
+  /** Workers with the same group id share their connectors. */
   readonly group: string;
   readonly topics: { readonly configs: string; readonly offsets: string; readonly states: string };
-  /** Of the three topics, when they are made. Default: the broker's. */
+  /** The replication factor for creating the three topics. Default: the broker's default. */
   readonly replicationFactor?: number | undefined;
-  /** ms after which the tasks of a worker that is not heard of are others'. */
+  /** How long a worker may miss heartbeats before its tasks are reassigned, in ms. */
   readonly sessionTimeout: number;
   readonly own: readonly ConnectorDefinition[];
-  /** Converters of connectors that name none, as Kafka Connect's workers have them: `key.converter`, `value.converter` and what is below them. */
+  /**
+   * Default converters for connectors that configure none: `key.converter`, `value.converter` and their
+   * sub-keys.
+   */
   readonly converters: GivenSettings;
   readonly access: ConnectorAccess;
-  /** `connector`: empty for the worker itself. */
+  /** `connector` is empty for messages about the worker itself. */
   readonly tell: (connector: string, ...news: Parameters<Tell>) => void;
   readonly logLevel: (logger: string, level: string) => void;
 }
 
-/** Kafka Connect's. */
+/** Kafka Connect's default. */
 const STATE_PARTITIONS = 5;
 const SETTLE_MS = 1000;
-/** How long a request waits for the group. */
+/** How long a request waits for a rebalance to complete. */
 const REBALANCE_MS = 30_000;
-/** As `tasks.max` allows. */
+/** The upper limit of `tasks.max`. */
 const MOST_TASKS = 100;
 
 export class ConnectWorker {
   readonly options: WorkerOptions;
   readonly connectors: StoredConnectors;
   readonly states = new StoredStates();
-  /** Of sources. */
+  /** The offsets of source connectors. */
   readonly offsets = new KeptOffsets();
-  /** Rejects when the worker cannot go on. */
+  /** Rejects when the worker fails permanently. */
   readonly ended: Promise<never>;
   readonly #end: (error: Error) => void;
   readonly #producer: Producer;
@@ -74,7 +78,7 @@ export class ConnectWorker {
   #group!: WorkerGroup;
   #timer: Timer | undefined;
   #closing = false;
-  /** `#settle` is about to be called. */
+  /** True if a call of `#reconcile` is scheduled. */
   #soon = false;
 
   private constructor(options: WorkerOptions) {
@@ -94,7 +98,11 @@ export class ConnectWorker {
     });
   }
 
-  /** Resolves when it knows all connectors and has a place in the group. @throws KafkaError, or why a topic cannot be used */
+  /**
+   * Starts a worker. Resolves when it has read all connectors and joined the group.
+   *
+   * @throws KafkaError, or an Error if an internal topic is misconfigured
+   */
   static async open(options: WorkerOptions): Promise<ConnectWorker> {
     const worker = new ConnectWorker(options);
     await worker.#openTopics();
@@ -107,28 +115,28 @@ export class ConnectWorker {
     return this.options.kafka.cluster.clock;
   }
 
-  /** Whether this is the worker that decides. Waits while the group finds out who is, and not for ever. */
+  /** Returns true if this worker is the leader. Waits a limited time for a rebalance in progress. */
   async leads(): Promise<boolean> {
     if (!this.#group.running) await this.#atMost(REBALANCE_MS, this.#group.rest());
     return this.#group.leads;
   }
 
-  /** Resolves when this worker has taken them, too. @throws KafkaError */
+  /** Writes records to the config topic, and resolves when this worker has read them back. */
   async writeConfigs(...records: readonly TopicEntry[]): Promise<void> {
     for (const record of records) await this.#topics.configs.write(record);
   }
 
-  /** @throws KafkaError */
+  /** Like writeConfigs(), for the status topic. */
   async writeStates(...records: readonly TopicEntry[]): Promise<void> {
     for (const record of records) await this.#topics.states.write(record);
   }
 
-  /** @throws KafkaError */
+  /** Like writeConfigs(), for the offsets topic. */
   async writeOffsets(...records: readonly TopicEntry[]): Promise<void> {
     for (const record of records) await this.#topics.offsets.write(record);
   }
 
-  /** Stops its tasks, tells so, and leaves. The client stays open. */
+  /** Stops the tasks, reports them as UNASSIGNED, and leaves the group. Does not close the Kafka client. */
   async close(): Promise<void> {
     this.#closing = true;
     this.#timer?.cancel();
@@ -204,7 +212,7 @@ export class ConnectWorker {
     });
   }
 
-  /** After all records that are there now. */
+  /** Schedules `#reconcile` to run after the current batch of records has been applied. */
   #settleSoon(): void {
     if (this.#soon) return;
     this.#soon = true;
@@ -214,7 +222,7 @@ export class ConnectWorker {
     });
   }
 
-  /** Makes what runs, and what is told of it, what it has to be. */
+  /** Brings the running tasks and their stored status in line with the config topic. */
   #settle(): void {
     if (this.#closing || !this.#group?.running) return;
     const mine = this.connectors.all.flatMap((connector) =>
@@ -262,7 +270,7 @@ export class ConnectWorker {
     if (!this.states.has(record)) void this.#write(this.#topics.states, record);
   }
 
-  /** One at a time of a key: when it has been taken, `#settle` sees whether more is to be said. */
+  /** Allows one write per key at a time. After a write, `#reconcile` checks whether another is needed. */
   async #write(topic: CompactedTopic, record: TopicEntry): Promise<void> {
     const name = `${topic.topic} ${record[0]}`;
     if (this.#writing.has(name)) return;
@@ -282,7 +290,7 @@ export class ConnectWorker {
     }
   }
 
-  /** How many tasks it wants, or why there are none. */
+  /** Returns the number of tasks that a connector needs, or an error message if it cannot run. */
   #tasksOf({ config }: StoredConnector): number | string {
     const found = knownConnector(config['connector.class'], this.options.own);
     if (typeof found === 'string') return found;
@@ -297,7 +305,7 @@ export class ConnectWorker {
       kafka,
       producer: () => this.#producer,
       offsets: async () => {
-        // What the worker before wrote last.
+        // Read the offsets that the previous owner of the task stored.
         await this.#topics.offsets.caughtUp();
         return this.offsets.of(connector, (record) => this.writeOffsets(record));
       },
@@ -307,7 +315,11 @@ export class ConnectWorker {
     });
   }
 
-  /** @throws SettingsError (rejects) with all that is wrong */
+  /**
+   * Validates a connector's config, with the worker's default converters applied.
+   *
+   * @throws ConfigError with every validation error
+   */
   async plan(
     name: string,
     config: GivenSettings,

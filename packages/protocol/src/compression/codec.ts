@@ -1,14 +1,13 @@
-// What a compression codec is: the five that record batches know, their ids, and the contract of an implementation.
+// The names, IDs and common interface of the compression codecs for record batches.
 //
-//   records of a batch  --compress-->  one compressed piece  --decompress (bounded)-->  the same records
-//
-// Must stay true of every implementation: `decompress` never yields, and never allocates much beyond, `maxSize` bytes;
-// whatever the input, it answers or throws CompressionError.
+// Invariants, for every implementation and any input:
+// - `decompress` never returns more than `maxSize` bytes, and never allocates much more.
+// - `decompress` either returns a result or throws CompressionError.
 
-/** As in `compression.type` of producers and topics. */
+/** A value of the `compression.type` config. */
 export type CodecName = 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd';
 
-/** Index: the id in the attributes of a batch. */
+/** The codec names, indexed by the ID in the batch attributes. */
 export const CODEC_NAMES: readonly CodecName[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd'];
 
 const CODEC_IDS: Readonly<Record<CodecName, number>> = { none: 0, gzip: 1, snappy: 2, lz4: 3, zstd: 4 };
@@ -17,34 +16,42 @@ export function codecId(name: CodecName): number {
   return CODEC_IDS[name];
 }
 
-/** Undefined for an id that no codec has. */
+/** Returns undefined for an unknown codec ID. */
 export function codecName(id: number): CodecName | undefined {
   return CODEC_NAMES[id];
 }
 
-/** A codec that does something: all but `none`. */
+/** Any codec except `none`. */
 export type CompressingCodec = Exclude<CodecName, 'none'>;
 
 export interface Codec {
-  /** `level`: gzip 1 to 9 and zstd -131072 to 22, as in Kafka's `compression.*.level`; the others have none. */
+  /**
+   * @param level 1 to 9 for gzip and -131072 to 22 for zstd, as in Kafka's `compression.*.level`. Other
+   *   codecs ignore it.
+   */
   compress(bytes: Uint8Array, level?: number): Uint8Array;
-  /** `maxSize`: at least 1. @throws CompressionError */
+  /**
+   * @param maxSize the maximum decompressed size in bytes, at least 1
+   * @throws CompressionError
+   */
   decompress(bytes: Uint8Array, maxSize: number): Uint8Array;
-  /** The same off the event loop. `bytes` must not change until it resolves. */
+  /** Like `compress`, but runs off the event loop. `bytes` must not change until it resolves. */
   compressAsync(bytes: Uint8Array, level?: number): Promise<Uint8Array>;
-  /** Rejects with CompressionError. */
+  /** Like `decompress`, but runs off the event loop. Rejects with CompressionError. */
   decompressAsync(bytes: Uint8Array, maxSize: number): Promise<Uint8Array>;
   /**
-   * `decompressAsync` for those who look at each piece once: the whole is never in memory. A piece changes when the next one is asked for.
-   * What takes long is done off the event loop, or takes a millisecond a piece. Rejects with CompressionError.
+   * Decompresses in chunks, without holding the full output in memory. A chunk is valid only until the next
+   * one is requested. Each chunk is produced off the event loop or in about a millisecond.
+   *
+   * @throws CompressionError
    */
   decompressInPieces(bytes: Uint8Array, maxSize: number): AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 }
 
 /**
- * - `CORRUPT`      the bytes are not what the codec writes
- * - `TOO_LARGE`    they would take more room than allowed; nothing is known of the rest
- * - `UNSUPPORTED`  no such codec, or not in this build
+ * - `CORRUPT`: the bytes are not valid for the codec.
+ * - `TOO_LARGE`: the output would exceed the limit. The remaining input was not validated.
+ * - `UNSUPPORTED`: the codec is unknown or is not included in this build.
  */
 export type CompressionErrorCode = 'CORRUPT' | 'TOO_LARGE' | 'UNSUPPORTED';
 

@@ -1,5 +1,5 @@
-// The codecs of a build without Node: none, so that the package loads anywhere. A browser build which needs codecs maps
-// `#codecs` to a module of its own with this one export.
+// The default codec table outside Node. It is empty, so that the package loads anywhere. A browser build that
+// needs compression maps `#codecs` to its own module with the same export.
 
 import type { Codec, CompressingCodec } from './codec.ts';
 

@@ -1,4 +1,4 @@
-// The codecs of Node: gzip and zstd by node:zlib, snappy and lz4 by native libraries.
+// The codec table for Node. gzip and zstd use node:zlib. snappy and lz4 use native libraries.
 
 import type { Codec, CompressingCodec } from './codec.ts';
 import { gzip } from './gzip.ts';

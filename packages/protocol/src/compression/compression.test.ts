@@ -1,4 +1,4 @@
-// All codecs by one measure: round trip, a hard limit, and typed errors for whatever is not theirs.
+// Tests all codecs for round trips, the size limit, and typed errors on invalid input.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -14,14 +14,14 @@ function withCode(code: CompressionErrorCode): (error: unknown) => boolean {
   return (error) => error instanceof CompressionError && error.code === code;
 }
 
-/** What comes in pieces, as one. */
+/** Decompresses in chunks and concatenates the result. */
 async function fromPieces(codec: CodecName, bytes: Uint8Array, maxSize?: number): Promise<Uint8Array> {
   const pieces: Uint8Array[] = [];
   for await (const piece of decompressInPieces(codec, bytes, maxSize)) pieces.push(piece.slice());
   return new Uint8Array(Buffer.concat(pieces));
 }
 
-/** From nothing to several blocks, compressible and not. */
+/** Inputs from empty to several blocks, both compressible and incompressible. */
 const content = fc.oneof(
   fc.uint8Array({ maxLength: 300 }),
   fc.tuple(fc.uint8Array({ minLength: 1, maxLength: 300 }), fc.nat(600)).map(([part, times]) => {
@@ -74,7 +74,7 @@ for (const codec of compressing) {
   });
 
   test(`${codec}: in pieces it is the same, the limit being exact`, async () => {
-    // Larger than any block or piece, with matches that reach from one into the next.
+    // Larger than any block or chunk, with matches that cross chunk boundaries.
     const line = fc.sample(fc.uint8Array({ minLength: 50_000, maxLength: 50_000 }), {
       numRuns: 1,
       seed: 1,
@@ -125,7 +125,7 @@ for (const codec of compressing) {
   test(`${codec}: cut short, or with something behind it, it is corrupt`, () => {
     const compressed = compress(codec, new TextEncoder().encode('Die Moldau fließt. '.repeat(20)));
     for (let size = 0; size < compressed.length; size++) {
-      // Between two blocks of xerial snappy nothing tells that one is missing: the count of records will.
+      // Xerial snappy cannot detect truncation at a block boundary. The record count check catches it.
       if (codec === 'snappy' && size === 16) continue;
       assert.throws(() => decompress(codec, compressed.subarray(0, size)), withCode('CORRUPT'), `${size}`);
     }

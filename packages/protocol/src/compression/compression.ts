@@ -1,13 +1,13 @@
-// Compressing and decompressing by codec name or id. The implementations come through `#codecs`, which package.json points
-// to native libraries under Node and elsewhere to a table that a browser build can replace.
+// Compresses and decompresses by codec name or ID. The implementations come from `#codecs`, which
+// package.json maps to codecs-node.ts in Node and to codecs-browser.ts elsewhere.
 
 import { codecs } from '#codecs';
 import { CompressionError, codecName } from './codec.ts';
 import type { Codec, CodecName } from './codec.ts';
 
 /**
- * The most bytes that one batch may take when decompressed, unless the caller says otherwise: far above what producers
- * build (32 MiB is the whole buffer of Java's), far below what a hostile batch of 1 MiB could ask for.
+ * The default limit on the decompressed size of a batch. It is far above what producers build (the Java
+ * producer buffers 32 MiB in total), and far below what a malicious 1 MiB batch could expand to.
  */
 export const MAX_DECOMPRESSED_SIZE = 128 * 1024 * 1024;
 
@@ -27,12 +27,21 @@ function nameOf(codec: CodecName | number): CodecName {
   return name;
 }
 
-/** `none` returns `bytes` itself. @throws CompressionError `UNSUPPORTED` */
+/**
+ * Compresses the bytes. For `none`, returns `bytes` itself.
+ *
+ * @throws CompressionError with code `UNSUPPORTED`
+ */
 export function compress(codec: CodecName, bytes: Uint8Array, level?: number): Uint8Array {
   return codec === 'none' ? bytes : implementation(codec).compress(bytes, level);
 }
 
-/** `none` returns `bytes` itself. `maxSize`: at least 1. @throws CompressionError */
+/**
+ * Decompresses the bytes. For `none`, returns `bytes` itself.
+ *
+ * @param maxSize the maximum decompressed size in bytes, at least 1
+ * @throws CompressionError
+ */
 export function decompress(
   codec: CodecName | number,
   bytes: Uint8Array,
@@ -43,7 +52,10 @@ export function decompress(
   return name === 'none' ? bytes : implementation(name).decompress(bytes, maxSize);
 }
 
-/** `compress` off the event loop: worth it from some 100 KB on. `bytes` must not change until it resolves. */
+/**
+ * Like `compress`, but runs off the event loop, which pays off above about 100 KB. `bytes` must not change
+ * until it resolves.
+ */
 export async function compressAsync(
   codec: CodecName,
   bytes: Uint8Array,
@@ -52,7 +64,7 @@ export async function compressAsync(
   return codec === 'none' ? bytes : await implementation(codec).compressAsync(bytes, level);
 }
 
-/** `decompress` off the event loop. */
+/** Like `decompress`, but runs off the event loop. */
 export async function decompressAsync(
   codec: CodecName | number,
   bytes: Uint8Array,
@@ -64,8 +76,10 @@ export async function decompressAsync(
 }
 
 /**
- * `decompress` piece by piece, for content that is looked at once: memory is a few pieces, whatever the bytes ask for. A piece changes when the next
- * one is asked for. Rejects with CompressionError.
+ * Decompresses in chunks for a single pass over the data. Only a few chunks are in memory, regardless of the
+ * output size. A chunk is valid only until the next one is requested.
+ *
+ * @throws CompressionError
  */
 export async function* decompressInPieces(
   codec: CodecName | number,

@@ -1,4 +1,4 @@
-// gzip by node:zlib. Levels as in Kafka's `compression.gzip.level`: 1 to 9, -1 for zlib's own choice (6).
+// The gzip and zstd codecs, based on node:zlib.
 
 import { promisify } from 'node:util';
 import type { ZlibOptions } from 'node:zlib';
@@ -8,6 +8,7 @@ import { zlib } from './node-zlib.ts';
 import { outputChunkSize } from './output-chunk-size.ts';
 import { ZLIB_PIECE_SIZE, zlibPieces } from './zlib-pieces.ts';
 
+/** Levels match Kafka's `compression.gzip.level`: 1 to 9, or -1 for the zlib default (6). */
 export const GZIP_DEFAULT_LEVEL = -1;
 
 function readOptions(bytes: Uint8Array, maxSize: number): ZlibOptions {

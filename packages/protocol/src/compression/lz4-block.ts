@@ -1,30 +1,33 @@
-// Decoding one LZ4 block. A block is a row of sequences, the last of which ends with its literals:
+// Decodes one LZ4 block. A block is a series of sequences. The last sequence ends after its literals.
 //
-//   token      4 bits number of literals, 4 bits match length - 4; 15 means that more bytes follow, each added, until one is not 255
+//   token      4 bits of literal length, 4 bits of match length minus 4.
+//              15 means that more length bytes follow, up to the first that is not 255
 //   literals   copied to the output
-//   offset     uint16 little-endian, 1 or more: how far back in the output the match begins
-//   match      copied from the output itself; where it overlaps what it writes, it repeats
+//   offset     uint16, little-endian, at least 1: the distance back to the start of the match
+//   match      copied from earlier output. It repeats if it overlaps the bytes being written
 //
-// In JavaScript and not by a native library, because it must stop exactly at the room given, whatever the block says.
+// We decode in JavaScript instead of a native library, because decoding must stop exactly at the output
+// limit, whatever the block declares.
 
 const MIN_MATCH = 4;
-/** Below this many bytes, a loop is faster than a call of `copyWithin` or `set`. */
+/** Up to this many bytes, a loop is faster than `copyWithin` or `set`. */
 const SHORT_COPY = 24;
 
-/** Why a block cannot be decoded. */
+/** The reason why a block cannot be decoded. */
 export type Lz4BlockFailure = 'corrupt' | 'no-room';
 
-/** Where the decoding of a block has paused. */
+/** The input position at which decoding of a block resumes. */
 export interface Lz4Pause {
-  /** The next sequence begins there; the end of the block when it is over. */
+  /** The start of the next sequence, or the end of the block when decoding is complete. */
   at: number;
 }
 
 /**
- * Decodes `input[at, end)` into `output` from `start` on, writing at most up to `limit` and looking back at most to `historyStart`.
- * Returns the position behind what it wrote.
+ * Decodes `input[at, end)` into `output`, starting at `start`. Never writes past `limit` or reads matches
+ * before `historyStart`. Returns the output position after the last written byte.
  *
- * With a `pause` it returns early, once it has written up to `pauseAt`, and notes there where to go on.
+ * If `pause` is given, returns early once the output reaches `pauseAt`, and stores the input position in
+ * `pause`.
  */
 export function decodeLz4Block(
   input: Uint8Array,
@@ -83,7 +86,7 @@ export function decodeLz4Block(
       return out;
     }
   }
-  // A block ends with literals, be it none of them: it cannot end behind a match.
+  // A block must end with literals (possibly zero of them), not with a match.
   return 'corrupt';
 }
 
@@ -92,7 +95,7 @@ function copyMatch(output: Uint8Array, out: number, offset: number, length: numb
     for (let from = out - offset, last = out + length; out < last;) output[out++] = output[from++]!;
     return out;
   }
-  // Each round copies what is there, which doubles what the next one can copy.
+  // Each iteration doubles the amount that the next one can copy.
   const from = out - offset;
   const last = out + length;
   while (out < last) {

@@ -1,4 +1,5 @@
-// LZ4 frames: our reader against the native library's writer, and the parts of the format that it does not write.
+// Tests our LZ4 decoder against the native encoder, and against format features that the encoder does not
+// use.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -18,7 +19,7 @@ function uint32(value: number): Buffer {
   return bytes;
 }
 
-/** A frame of these parts behind a header with a right checksum. */
+/** Builds a frame with a valid header checksum. */
 function frame(flags: number, descriptor: number, contentSize: Uint8Array, ...parts: Uint8Array[]): Buffer {
   const header = Buffer.concat([Buffer.from([0x04, 0x22, 0x4d, 0x18, flags, descriptor]), contentSize]);
   const checksum = (xxh32(header, 4, header.length) >>> 8) & 0xff;

@@ -1,16 +1,19 @@
-// Reading the LZ4 frame format, in which Kafka keeps LZ4 data. Integers are little-endian.
+// Decodes the LZ4 frame format, which Kafka uses for LZ4 data. Integers are little-endian.
 //
 //   magic        04 22 4d 18
-//   FLG          bits 7-6 version 01, 5 blocks are independent, 4 block checksums, 3 content size, 2 content checksum, 1 zero, 0 dictionary
-//   BD           bits 6-4 largest block: 4 64 KiB, 5 256 KiB, 6 1 MiB, 7 4 MiB; the others zero
-//   [size]       uint64, if FLG says so
-//   HC           second byte of the xxh32 of FLG to here
-//   blocks       each: uint32 size (top bit set: stored, not compressed), data, [uint32 xxh32 of the data]
+//   FLG          bits 7-6 version (01), 5 independent blocks, 4 block checksums, 3 content size,
+//                2 content checksum, 1 reserved, 0 dictionary
+//   BD           bits 6-4 maximum block size: 4 = 64 KiB, 5 = 256 KiB, 6 = 1 MiB, 7 = 4 MiB. Other bits are 0
+//   [size]       uint64, if FLG has the content size bit
+//   HC           second byte of the xxh32 of the bytes from FLG to here
+//   blocks       each: uint32 size (top bit set if stored uncompressed), data, [uint32 xxh32 of the data]
 //   end mark     uint32 0
-//   [checksum]   uint32 xxh32 of all content
+//   [checksum]   uint32 xxh32 of the content
 //
-// Must stay true: memory taken is at most what the blocks can hold at the ratio of the format (255), and at most `maxSize`.
-// All checksums are verified. One frame, with nothing behind it, is what Kafka writes and what is accepted.
+// Invariants:
+// - Allocation is bounded by `maxSize` and by what the blocks can hold at the maximum ratio of 255.
+// - All checksums are verified.
+// - The input must be exactly one frame, which is what Kafka writes.
 
 import { corrupt, tooLarge } from './codec.ts';
 import { decodeLz4Block } from './lz4-block.ts';
@@ -19,10 +22,10 @@ import { xxh32 } from './xxh32.ts';
 const MAGIC = 0x184d2204;
 const MIN_HEADER_SIZE = 7;
 const CONTENT_SIZE_SIZE = 8;
-/** No byte of a block stands for more than this many bytes of content. */
+/** The maximum compression ratio of an LZ4 block. */
 const MAX_RATIO = 255;
 
-/** What content fits here is decoded here and copied out: less work than a buffer for the largest possible content. */
+/** Small outputs are decoded here and then copied, which is cheaper than allocating the worst-case size. */
 const scratch = new Uint8Array(128 * 1024);
 
 const VERSION_MASK = 0xc0;
@@ -75,7 +78,7 @@ export function readLz4FrameHeader(bytes: Uint8Array): Lz4FrameHeader {
   };
 }
 
-/** Checks that the blocks lie within the frame and the frame fills the bytes; returns the most content that they can hold. */
+/** Checks that the blocks exactly fill the frame. Returns an upper bound on the decompressed size. */
 export function largestLz4Content(bytes: Uint8Array, header: Lz4FrameHeader): number {
   const checksumSize = header.blockChecksums ? 4 : 0;
   let largest = 0;
@@ -136,6 +139,6 @@ export function decodeLz4Frame(bytes: Uint8Array, maxSize: number): Uint8Array {
   if (header.contentChecksum && xxh32(output, 0, out) !== uint32(bytes, at + 4)) {
     throw corrupt('lz4', 'checksum of the content');
   }
-  // The views that readers hand out keep this alive: it must not hold much more than it needs.
+  // Record views keep this buffer alive, so copy it if much of it is unused.
   return output === scratch || capacity - out > out / 4 ? output.slice(0, out) : output.subarray(0, out);
 }

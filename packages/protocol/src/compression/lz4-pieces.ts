@@ -1,19 +1,25 @@
-// `decodeLz4Frame` piece by piece: for content that is looked at once and need not lie in memory whole. The frame is drawn in `lz4-frame.ts`.
+// Chunked decoding, for a single pass over content that need not be in memory all at the same time.
 //
-//   [ 64 KiB before ][ the block, as far as it is decoded ... ]      a piece is what came since the last one
+//   [ 64 KiB of history ][ the decoded part of the current block ... ]
 //
-// Must stay true: memory taken is one block (4 MiB at most) and what it may look back at; a piece takes about a millisecond.
+// Invariants:
+// - Memory use is one block (at most 4 MiB) plus the history window.
+// - Decoding one chunk takes about a millisecond.
 
 import { corrupt, tooLarge } from './codec.ts';
 import { decodeLz4Block } from './lz4-block.ts';
 import { largestLz4Content, readLz4FrameHeader, STORED_FLAG, uint32 } from './lz4-frame.ts';
 import { xxh32, Xxh32 } from './xxh32.ts';
 
-/** How far back a match may lie, in bytes. */
+/** The maximum match distance, in bytes. */
 const WINDOW_SIZE = 64 * 1024;
 const PIECE_SIZE = 256 * 1024;
 
-/** Each piece is a view that changes with the next one. @throws CompressionError */
+/**
+ * Decodes a frame in chunks. Each chunk is a view that is valid only until the next one is requested.
+ *
+ * @throws CompressionError
+ */
 export function* lz4Pieces(bytes: Uint8Array, maxSize: number): Generator<Uint8Array, void, void> {
   const header = readLz4FrameHeader(bytes);
   const { contentSize, blockChecksums, independent, maxBlockSize } = header;
@@ -23,7 +29,7 @@ export function* lz4Pieces(bytes: Uint8Array, maxSize: number): Generator<Uint8A
   const hash = header.contentChecksum ? new Xxh32() : undefined;
   const pause = { at: 0 };
   let total = 0;
-  /** What is in front of the block, of those before it. */
+  /** The number of bytes from earlier blocks at the start of `output`. */
   let history = 0;
   let at = header.size;
   for (let word = uint32(bytes, at); word !== 0; word = uint32(bytes, at)) {

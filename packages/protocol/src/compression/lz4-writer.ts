@@ -1,27 +1,32 @@
-// Writing the LZ4 frame format in JavaScript: for where the native library is not. `lz4-frame.ts` draws the frame, `lz4-block.ts` the block.
+// A JavaScript LZ4 encoder, used when the native library is unavailable. See lz4-frame.ts for the format.
 //
-// Must stay true: blocks are independent and of at most 64 KiB, the header checksum is right (Java's reader insists on it), and a block that does not get
-// smaller is stored. A block ends as the format wants it: its last five bytes are literals, and no match begins within the last twelve.
+// Invariants:
+// - Blocks are independent and at most 64 KiB. A block that does not shrink is stored uncompressed.
+// - The header checksum is correct, because the Java reader verifies it.
+// - As the format requires, the last 5 bytes of a block are literals, and no match starts in the last 12.
 
 import { findMatches } from './matches.ts';
 import { xxh32 } from './xxh32.ts';
 
 const BLOCK_SIZE = 64 * 1024;
-/** Magic, version 1 with independent blocks, blocks of 64 KiB. */
+/** The magic number, version 1 with independent blocks, and a block size of 64 KiB. */
 const HEADER = [0x04, 0x22, 0x4d, 0x18, 0x60, 0x40];
 const STORED_FLAG = 0x8000_0000;
 const MIN_MATCH = 4;
 const LAST_LITERALS = 5;
 const LAST_MATCH_BEGINS = 12;
 
-/** What 15 in the token leaves to say. */
+/** Writes the extra length bytes that follow a length of 15 in the token. */
 function writeRest(output: Uint8Array, out: number, rest: number): number {
   for (; rest >= 255; rest -= 255) output[out++] = 255;
   output[out++] = rest;
   return out;
 }
 
-/** Token and literals; `matchLength` is 0 for the last sequence. Returns the position behind them. */
+/**
+ * Writes the token and literals, and returns the next output position. `matchLength` is 0 for the last
+ * sequence.
+ */
 function writeLiterals(output: Uint8Array, out: number, literals: Uint8Array, matchLength: number): number {
   const match = matchLength === 0 ? 0 : Math.min(matchLength - MIN_MATCH, 15);
   output[out++] = (Math.min(literals.length, 15) << 4) | match;
@@ -30,7 +35,7 @@ function writeLiterals(output: Uint8Array, out: number, literals: Uint8Array, ma
   return out + literals.length;
 }
 
-/** One block of `input[start, end)` at `output[from]`. Returns the position behind it. */
+/** Compresses `input[start, end)` into one block at `output[from]`. Returns the next output position. */
 function writeBlock(input: Uint8Array, start: number, end: number, output: Uint8Array, from: number): number {
   let out = from;
   let written = start;
@@ -48,10 +53,10 @@ function writeUint32(output: Uint8Array, at: number, value: number): void {
   for (let byte = 0; byte < 4; byte++) output[at + byte] = value >>> (8 * byte);
 }
 
-/** One frame with all of `bytes`. */
+/** Compresses `bytes` into one frame. */
 export function encodeLz4Frame(bytes: Uint8Array): Uint8Array {
   const blocks = Math.ceil(bytes.length / BLOCK_SIZE);
-  // A block that does not compress grows by a byte for each 255, before it is stored instead.
+  // An incompressible block temporarily grows by one byte per 255 before it is stored uncompressed.
   const output = new Uint8Array(HEADER.length + 1 + blocks * 4 + 4 + bytes.length + BLOCK_SIZE / 255 + 16);
   output.set(HEADER);
   output[HEADER.length] = xxh32(output, 4, HEADER.length) >>> 8;
@@ -64,7 +69,7 @@ export function encodeLz4Frame(bytes: Uint8Array): Uint8Array {
     writeUint32(output, out, stored ? STORED_FLAG + end - start : size);
     out += 4 + (stored ? end - start : size);
   }
-  // The end mark is 0, and what a block left behind it when it was stored instead is not.
+  // Write the end mark explicitly, because a discarded compression attempt may have left bytes here.
   writeUint32(output, out, 0);
   return output.slice(0, out + 4);
 }

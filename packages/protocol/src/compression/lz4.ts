@@ -1,6 +1,11 @@
-// LZ4 in its frame format. Compressed by a native library, with independent blocks and a correct header checksum, which Java's
-// reader insists on; decompressed by our own reader, since the library neither takes a limit nor notices a missing
-// end. Neither Kafka's levels nor its block size are offered by the library. Where it is not there, a writer of our own does it, more slowly.
+// The LZ4 codec, in frame format.
+//
+// Compression uses a native library, which writes independent blocks and the correct header checksum that
+// Java requires. The library supports neither Kafka's levels nor its block size. Without the library, we use
+// a slower JavaScript encoder.
+//
+// Decompression always uses our own decoder, because the library has no output limit and does not detect a
+// missing end mark.
 
 import { setImmediate } from 'node:timers/promises';
 import type { Codec } from './codec.ts';
@@ -9,7 +14,7 @@ import { lz4Pieces } from './lz4-pieces.ts';
 import { encodeLz4Frame } from './lz4-writer.ts';
 import { lz4Library } from './native-library.ts';
 
-/** Below this many bytes not even a frame of nothing but repetition takes long: 2 ms. */
+/** Frames up to this size decode in at most 2 ms, even at the maximum compression ratio. */
 const SMALL_FRAME = 16 * 1024;
 
 function asBuffer(bytes: Uint8Array): Buffer {
@@ -20,7 +25,7 @@ export const lz4: Codec = {
   compress: (bytes) => lz4Library()?.compressFrameSync(asBuffer(bytes)) ?? encodeLz4Frame(bytes),
   compressAsync: async (bytes) => (await lz4Library()?.compressFrame(bytes)) ?? encodeLz4Frame(bytes),
   decompress: decodeLz4Frame,
-  // On the event loop after all, since it is JavaScript: others get in between.
+  // The decoder is JavaScript and runs on the event loop, so it yields between chunks.
   async decompressAsync(bytes, maxSize) {
     if (bytes.length <= SMALL_FRAME) return decodeLz4Frame(bytes, maxSize);
     const pieces: Uint8Array[] = [];

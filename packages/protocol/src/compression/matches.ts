@@ -1,19 +1,22 @@
-// Finding what repeats, for the block formats that say "copy what was there": LZ4 and Snappy.
+// Finds repeated byte sequences for the LZ4 and Snappy encoders.
 //
-//   input   a b c d e f g a b c d e x          a match at 7: 5 bytes, which are also 7 back
+//   input   a b c d e f g a b c d e x          a match at position 7, with length 5 and distance 7
 //
-// Greedy, as both formats' own compressors are: a table remembers where each hash of four bytes was seen last. The longer nothing is found, the larger
-// the steps, so that what does not compress costs little.
+// The search is greedy, like that of the reference compressors. A hash table stores the last position of each
+// four-byte sequence. The step size grows while no match is found, so incompressible data is cheap.
 
 const HASH_BITS = 14;
 const MIN_MATCH = 4;
-/** After 2 to this power tries without a match a step grows by one byte. */
+/** The step size grows by one byte after every 2^SKIP_SHIFT misses. */
 const PATIENCE_BITS = 5;
 
-/** Positions from the start of the block, plus one; 0: not seen. One table for all: a call is synchronous. */
+/**
+ * The last position of each hash, relative to the block start, plus 1. 0 means not seen. The table can be
+ * shared because calls are synchronous.
+ */
 const lastSeen = new Uint32Array(1 << HASH_BITS);
 
-/** `length` bytes at `at` are also `distance` bytes earlier. */
+/** Reports that the `length` bytes at `at` also occur `distance` bytes earlier. */
 export type OnMatch = (at: number, distance: number, length: number) => void;
 
 function word(bytes: Uint8Array, at: number): number {
@@ -21,8 +24,11 @@ function word(bytes: Uint8Array, at: number): number {
 }
 
 /**
- * Calls back for each match in `input[start, end)`, in order, none overlapping another.
- * `lastBegin`: no match begins behind it. `lastEnd`: none ends behind it. The range is at most 64 KiB, so that distances take 16 bits.
+ * Reports non-overlapping matches in order. The input range must be at most 64 KiB, so that distances fit
+ * into 16 bits.
+ *
+ * @param lastBegin the last position at which a match may start
+ * @param lastEnd the last position at which a match may end
  */
 export function findMatches(
   input: Uint8Array,

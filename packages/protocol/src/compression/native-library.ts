@@ -1,8 +1,8 @@
-// The native libraries, of codecs and of CRC-32C, loaded when they are first used: most programs use one codec or none, and each library takes several
-// MB of memory and some ms to load.
+// Loads the native compression and CRC-32C libraries on first use. Most applications use at most one codec,
+// and each library costs several MB of memory and a few milliseconds to load.
 //
-// Must stay true: none of them is needed. There are platforms without them, and programs that a bundler has put into one file and that run far from any
-// node_modules. Whoever asks gets `undefined` then, and does the work in JavaScript.
+// Invariants: every library is optional, because some platforms lack it and bundled applications may have no
+// node_modules. The caller then gets `undefined` and falls back to JavaScript.
 
 import type * as Crc32 from '@node-rs/crc32';
 import type * as Lz4 from 'lz4-napi';
@@ -13,8 +13,8 @@ type Require = (name: string) => unknown;
 let requireNative: Require | undefined;
 
 /**
- * `require` where this code lies. A bundler that writes CommonJS leaves `import.meta` empty: then where the program lies.
- * It is made here, and not by an import, so that bundlers do not try to put native code into their file.
+ * Creates a `require` relative to this file, or to the main script if a CommonJS bundle has left
+ * `import.meta` empty. We avoid a static import so that bundlers do not try to include native code.
  */
 function nativeRequire(): Require {
   const { createRequire } = process.getBuiltinModule('node:module');
@@ -28,7 +28,7 @@ interface Libraries {
   readonly '@node-rs/crc32': typeof Crc32;
 }
 
-/** Looks for a library once; remembers that it is not there, too. */
+/** Returns a loader that tries to load the library once and caches the outcome. */
 function optional<Name extends keyof Libraries>(name: Name): () => Libraries[Name] | undefined {
   let looked = false;
   let library: Libraries[Name] | undefined;
@@ -38,17 +38,17 @@ function optional<Name extends keyof Libraries>(name: Name): () => Libraries[Nam
     try {
       library = (requireNative ??= nativeRequire())(name) as Libraries[Name];
     } catch {
-      // Not installed, or not made for this platform.
+      // The library is not installed or does not support this platform.
     }
     return library;
   };
 }
 
-/** Undefined where it is not installed or does not run. */
+/** Returns the snappy library, or undefined if it is unavailable. */
 export const snappyLibrary = optional('snappy');
 
-/** Undefined where it is not installed or does not run. */
+/** Returns the LZ4 library, or undefined if it is unavailable. */
 export const lz4Library = optional('lz4-napi');
 
-/** Undefined where it is not installed or does not run. */
+/** Returns the CRC-32C library, or undefined if it is unavailable. */
 export const crc32Library = optional('@node-rs/crc32');

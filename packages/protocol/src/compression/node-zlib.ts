@@ -1,4 +1,5 @@
-// node:zlib, loaded when something is first compressed with it: it takes 4 MB of memory and some ms, and most programs use no codec or another.
+// node:zlib is loaded on first use. It costs 4 MB of memory and a few milliseconds, and most applications do
+// not need it.
 
 import type * as Zlib from 'node:zlib';
 

@@ -1,9 +1,9 @@
-// In which pieces node:zlib hands out decompressed bytes. Large pieces are fewer calls; but a result that fits one piece is a view of
-// it and keeps all of it in memory, so a small input must not get a large one.
+// The output chunk size for node:zlib. Larger chunks need fewer calls. But a result that fits into one chunk
+// retains the entire chunk, so a small input must get a small one.
 
 const SMALLEST = 4 * 1024;
 const LARGEST = 256 * 1024;
-/** What text and JSON usually shrink by. */
+/** The typical compression ratio of text and JSON. */
 const USUAL_RATIO = 4;
 
 export function outputChunkSize(compressedSize: number): number {

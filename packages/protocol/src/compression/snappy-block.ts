@@ -1,13 +1,14 @@
-// One raw Snappy block, in JavaScript: for where the native library is not. Integers are little-endian.
+// A JavaScript codec for raw Snappy blocks, used when the native library is unavailable. Integers are
+// little-endian.
 //
-//   size       varint: bytes when decompressed
-//   elements   the low 2 bits of the first byte say which
-//     0  literals   upper 6 bits: number - 1; 60 to 63 mean that it stands in the next 1 to 4 bytes
-//     1  copy       bits 2-4: length - 4, bits 5-7 and the next byte: distance
-//     2  copy       upper 6 bits: length - 1, next 2 bytes: distance
-//     3  copy       likewise, next 4 bytes: distance
+//   size       varint: the decompressed size
+//   elements   the low 2 bits of the first byte give the type
+//     0  literals   upper 6 bits: length - 1. Values 60 to 63 mean that it is in the next 1 to 4 bytes
+//     1  copy       bits 2-4: length - 4. Bits 5-7 and the next byte: distance
+//     2  copy       upper 6 bits: length - 1. Next 2 bytes: distance
+//     3  copy       upper 6 bits: length - 1. Next 4 bytes: distance
 //
-// Must stay true: whatever the block says, nothing is written or read outside of the size that it names.
+// Invariants: the decoder never reads or writes outside the declared size, for any input.
 
 import { findMatches } from './matches.ts';
 
@@ -27,7 +28,7 @@ function writeLiterals(output: Uint8Array, out: number, literals: Uint8Array): n
   return out + literals.length;
 }
 
-/** `bytes`: at most 64 KiB. */
+/** @param bytes at most 64 KiB */
 export function compressSnappyBlock(bytes: Uint8Array): Uint8Array {
   const output = new Uint8Array(32 + bytes.length + Math.ceil(bytes.length / 6));
   let out = 0;
@@ -48,7 +49,11 @@ export function compressSnappyBlock(bytes: Uint8Array): Uint8Array {
   return output.slice(0, out);
 }
 
-/** `size`: what the block says of itself, which begins behind `at`. @throws Error that says what is wrong */
+/**
+ * Decompresses a raw block. The caller must first validate the declared size.
+ *
+ * @throws Error if the block is corrupt
+ */
 export function decompressSnappyBlock(bytes: Uint8Array): Uint8Array {
   let at = 0;
   const little = (count: number): number => {
@@ -77,7 +82,7 @@ export function decompressSnappyBlock(bytes: Uint8Array): Uint8Array {
     const distance = kind === 1 ? ((upper & 0x38) << 5) | little(1) : little(kind === 2 ? 2 : 4);
     if (distance === 0 || distance > out || length > size - out)
       throw new Error(`copy of ${length} bytes from ${distance} back at ${at}`);
-    // Byte by byte: what is copied may reach into what it writes, and repeats then.
+    // Copy byte by byte, because the source may overlap the destination to encode a repetition.
     for (const end = out + length; out < end; out++) output[out] = output[out - distance]!;
   }
   if (out !== size) throw new Error(`${out} bytes, not ${size}`);

@@ -1,4 +1,4 @@
-// The two framings of snappy.
+// Tests the raw and xerial framings of Snappy.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

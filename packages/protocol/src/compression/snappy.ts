@@ -1,11 +1,11 @@
-// Snappy, in the two framings found in Kafka. Both are read; which one it is shows in the first bytes.
+// The Snappy codec. It reads both framings that Kafka clients use, and detects them by the first bytes.
 //
-//   raw      one snappy block: varint size when decompressed, then literals and copies    (librdkafka, Go and Python clients)
-//   xerial   magic 82 53 4e 41 50 50 59 00, int32 version, int32 lowest compatible version,
-//            then blocks: int32 size, one raw block of that size; the 16 bytes may come again between blocks
-//                                                                                          (Java clients, and what Kafka writes)
+//   raw      one Snappy block (librdkafka, Go and Python clients)
+//   xerial   magic 82 53 4e 41 50 50 59 00, int32 version, int32 minimum compatible version, then blocks of
+//            int32 size and raw data. The 16-byte header may repeat between blocks (Java clients and Kafka)
 //
-// Written is xerial, as Kafka does: every client reads it, and a reader needs to hold one block at a time only.
+// Like Kafka, we write xerial. Every client can read it, and a reader needs only one block in memory at a
+// time.
 
 import { setImmediate } from 'node:timers/promises';
 import type { Codec } from './codec.ts';
@@ -16,14 +16,14 @@ import { compressSnappyBlock, decompressSnappyBlock } from './snappy-block.ts';
 const MAGIC = new Uint8Array([0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00]);
 const XERIAL_HEADER_SIZE = 16;
 const XERIAL_VERSION = 1;
-/** Snappy looks for repetitions within 64 KiB only, so larger blocks would not compress better. */
+/** Snappy finds matches only within 64 KiB, so larger blocks would not compress better. */
 const XERIAL_BLOCK_SIZE = 64 * 1024;
-/** The densest element of a block: a copy of 64 bytes takes 3. */
+/** The maximum compression ratio: a 3-byte element can copy 64 bytes. */
 const MAX_RATIO = 64 / 3;
-/** Handing memory of the library over to V8 costs more than copying it. */
+/** Copying the output is cheaper than transferring native memory to V8. */
 const COPY_OUTPUT = { copyOutputData: true };
 
-/** Raw blocks, one by one. */
+/** Compresses and decompresses raw blocks. */
 interface BlockCodec {
   readonly compressSync: (bytes: Uint8Array, options: typeof COPY_OUTPUT) => Uint8Array;
   readonly compress: (bytes: Uint8Array, options: typeof COPY_OUTPUT) => Promise<Uint8Array>;
@@ -31,7 +31,10 @@ interface BlockCodec {
   readonly uncompress: (bytes: Uint8Array, options: typeof COPY_OUTPUT) => Promise<string | Uint8Array>;
 }
 
-/** Where there is no library. What is asynchronous is on the event loop after all; others get their turn between two blocks. */
+/**
+ * The fallback without the native library. Its async functions run on the event loop and yield between
+ * blocks.
+ */
 const inJavaScript: BlockCodec = {
   compressSync: compressSnappyBlock,
   compress: async (bytes) => (await setImmediate(), compressSnappyBlock(bytes)),
@@ -45,7 +48,7 @@ function blockCodec(): BlockCodec {
 
 interface Block {
   readonly bytes: Uint8Array;
-  /** When decompressed, by its own header. */
+  /** The decompressed size that the block header declares. */
   readonly size: number;
 }
 
@@ -53,7 +56,7 @@ function isXerial(bytes: Uint8Array, at: number): boolean {
   return bytes.length - at >= XERIAL_HEADER_SIZE && MAGIC.every((byte, index) => bytes[at + index] === byte);
 }
 
-/** The varint that a raw block begins with. */
+/** Reads the size varint at the start of a raw block. */
 function uncompressedSize(bytes: Uint8Array): number {
   let size = 0;
   for (let index = 0; index < 5; index++) {
@@ -65,7 +68,7 @@ function uncompressedSize(bytes: Uint8Array): number {
   throw corrupt('snappy', 'the size of the block is longer than 5 bytes');
 }
 
-/** All blocks, none decompressed yet, whose sizes together are at most `maxSize`. */
+/** Splits the input into blocks without decompressing them. Throws if their total size exceeds `maxSize`. */
 function blocksOf(bytes: Uint8Array, maxSize: number): Block[] {
   if (!isXerial(bytes, 0)) return [checkedBlock(bytes, maxSize)];
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -91,7 +94,7 @@ function blocksOf(bytes: Uint8Array, maxSize: number): Block[] {
 
 function checkedBlock(bytes: Uint8Array, room: number): Block {
   const size = uncompressedSize(bytes);
-  // Before the library reserves the memory that a few bytes ask for.
+  // Reject an impossible size before the library allocates it.
   if (size > bytes.length * MAX_RATIO) throw corrupt('snappy', `${bytes.length} bytes cannot hold ${size}`);
   if (size > room) throw tooLarge('snappy', room);
   return { bytes, size };

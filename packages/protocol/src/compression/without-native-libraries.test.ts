@@ -1,4 +1,4 @@
-// What is done in JavaScript where the native libraries are not there: they read what it writes, and it reads what they write.
+// Checks that the JavaScript fallback codecs interoperate with the native libraries.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -11,7 +11,7 @@ import { compressSnappyBlock, decompressSnappyBlock } from './snappy-block.ts';
 
 const SNAPPY_BLOCK = 64 * 1024;
 
-/** Few different bytes make many matches, short and long, near and far. */
+/** Repeating a few fragments produces matches of many lengths and distances. */
 const content = fc
   .tuple(
     fc.array(fc.uint8Array({ minLength: 1, maxLength: 90 }), { minLength: 1, maxLength: 9 }),
@@ -62,7 +62,7 @@ test('what repeats gets smaller, what does not hardly grows', () => {
 test('snappy: whatever the block says, it is content of the size it names, or an error', () => {
   const limit = 100_000;
   const check = (bytes: Uint8Array): void => {
-    // As the caller does, before memory is taken.
+    // Skip large declared sizes, which the caller rejects before allocating.
     if ((bytes[2] ?? 0) >= 0x80 || (bytes[1] ?? 0) >= 0x80) return;
     try {
       assert.ok(decompressSnappyBlock(bytes).length <= limit);

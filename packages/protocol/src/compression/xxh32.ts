@@ -1,4 +1,4 @@
-// xxHash, 32 bits, seed 0: the checksum of LZ4 frames.
+// 32-bit xxHash with seed 0, the checksum of LZ4 frames.
 
 const PRIME_1 = 0x9e3779b1;
 const PRIME_2 = 0x85ebca77;
@@ -18,14 +18,14 @@ function round(lane: number, input: number): number {
   return Math.imul(rotate((lane + Math.imul(input, PRIME_2)) | 0, 13), PRIME_1);
 }
 
-/** The hash of bytes that come in pieces. */
+/** Computes the hash incrementally. */
 export class Xxh32 {
   #lane1 = (PRIME_1 + PRIME_2) | 0;
   #lane2 = PRIME_2 | 0;
   #lane3 = 0;
   #lane4 = -PRIME_1 | 0;
   #size = 0;
-  /** What is left of the pieces so far, less than 16 bytes. */
+  /** The buffered input that does not yet fill a 16-byte stripe. */
   readonly #rest = new Uint8Array(16);
   #restSize = 0;
 
@@ -42,7 +42,7 @@ export class Xxh32 {
     while (at < end) this.#rest[this.#restSize++] = bytes[at++]!;
   }
 
-  /** As an unsigned number. */
+  /** Returns the hash as an unsigned integer. */
   digest(): number {
     let hash =
       this.#size >= 16
@@ -61,7 +61,7 @@ export class Xxh32 {
     return (hash ^ (hash >>> 16)) >>> 0;
   }
 
-  /** Over all that is whole; returns where the rest begins. */
+  /** Processes all complete stripes and returns the position of the remainder. */
   #rounds(bytes: Uint8Array, start: number, end: number): number {
     let lane1 = this.#lane1;
     let lane2 = this.#lane2;
@@ -82,7 +82,7 @@ export class Xxh32 {
   }
 }
 
-/** The hash of `bytes[start, end)`, as an unsigned number. */
+/** Returns the hash of `bytes[start, end)` as an unsigned integer. */
 export function xxh32(bytes: Uint8Array, start: number, end: number): number {
   const hash = new Xxh32();
   hash.update(bytes, start, end);

@@ -1,14 +1,16 @@
-// What a stream of node:zlib decompresses, piece by piece: each piece is made in Node's thread pool when the one before has been taken.
+// Chunked decompression. Each chunk is produced in the thread pool after the previous one has been consumed.
 
 import type { Transform } from 'node:stream';
 
-/** Size of a piece, in bytes: large enough that handing it from thread to thread does not count. */
+/** The chunk size in bytes. It is large enough to amortize the thread handoff. */
 export const ZLIB_PIECE_SIZE = 256 * 1024;
 
 /**
- * All that `stream` makes of `bytes`, which must not change until it is over; whoever stops early ends the stream.
- * @param failure what an error of the stream means
- * @param tooLarge what is thrown beyond `maxSize` bytes
+ * Yields the output of `stream` for `bytes`, which must not change until iteration ends. Stopping early
+ * destroys the stream.
+ *
+ * @param toError converts a stream error
+ * @param tooLarge creates the error for an output above `maxSize` bytes
  */
 export async function* zlibPieces(
   stream: Transform,

@@ -1,4 +1,4 @@
-// zstd by node:zlib. Levels as in Kafka's `compression.zstd.level`: -131072 to 22, 3 by default.
+// zstd levels match Kafka's `compression.zstd.level`: -131072 to 22, with a default of 3.
 
 import { promisify } from 'node:util';
 import type { ZstdOptions } from 'node:zlib';

@@ -1,9 +1,11 @@
-// A batch as text, one line for its header and one for each record: to look at logs, and to compare what two programs read.
+// Formats a batch as text, with one line for the header and one per record. Used to inspect logs and to
+// compare implementations.
 //
-//   batch 5..6 size=93 epoch=0 crc=739585175 codec=none time=CreateTime transactional=false control=false horizon=none
-//         max=1700000000000 producer=-1/-1 sequence=-1..-1 count=2                                                        (one line)
-//   record 5 1700000000000 "6b6579" null 6b6f7066="76"     offset, timestamp, key, value, headers; bytes in hex, and when they
-//                                                          are many, as their number and CRC-32C: 3600#1b2c3d4e
+//   batch 5..6 size=93 epoch=0 crc=739585175 codec=none time=CreateTime transactional=false control=false ...
+//   record 5 1700000000000 "6b6579" null 6b6f7066="76"
+//
+// A record line has the offset, timestamp, key, value and headers. Bytes are shown in hex. Long values are
+// shown as their length and CRC-32C, for example `3600#1b2c3d4e`.
 
 import { codecName } from '../compression/codec.ts';
 import { crc32c } from '../crc32c.ts';
@@ -28,16 +30,20 @@ import {
 import { readRecords } from './record-reader.ts';
 import type { ReadOptions, RecordView } from './record-reader.ts';
 
-/** More bytes than this are not printed but summed up. */
+/** Longer values are shown as length and checksum. */
 const LONGEST_HEX = 200;
 const encoder = new TextEncoder();
 
-/** The lines of the batch at `at`, which must have passed `checkBatch`. @throws RecordError, CompressionError */
+/**
+ * Returns the lines for the batch at `at`, which must have passed `checkBatch`.
+ *
+ * @throws RecordError or CompressionError
+ */
 export function dumpBatch(bytes: Uint8Array, at = 0, options: ReadOptions = {}): string[] {
   return [dumpHeader(bytes, at), ...Array.from(readRecords(bytes, at, options), dumpRecord)];
 }
 
-/** The line of one record. */
+/** Formats one record. */
 export function dumpRecord(record: RecordView): string {
   const parts = ['record', record.offset, record.timestamp, dumpBytes(record.key), dumpBytes(record.value)];
   for (const { key, value } of record.headers)

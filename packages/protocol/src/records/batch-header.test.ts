@@ -1,4 +1,4 @@
-// The header view against DataView, and what patching may and may not change.
+// Checks the header accessors against DataView, and which bytes the setters change.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

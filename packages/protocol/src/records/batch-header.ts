@@ -1,32 +1,34 @@
-// The header of a record batch (format v2, "magic 2") as it lies in bytes: reading its fields and patching them in place.
-// This is all that the produce and fetch paths ever know of records. Big-endian; positions from the start of the batch:
+// Reads and patches the header of a v2 record batch in place. The produce and fetch paths use only this
+// header. Fields are big-endian, at these positions from the start of the batch:
 //
-//    0  int64   base offset              offset of the first record; 0 from producers, assigned by the broker
-//    8  int32   length                   bytes after this field: the batch takes 12 + length
+//    0  int64   base offset              offset of the first record. Producers send 0 and the broker assigns
+//                                        it
+//    8  int32   length                   bytes after this field, so the batch size is 12 + length
 //   12  int32   partition leader epoch   assigned by the broker
-//   16  int8    magic                    2 (0 and 1 are older formats with the magic in this very place)
-//   17  uint32  CRC-32C                  of all bytes from the attributes to the end of the batch
-//   21  int16   attributes               bits 0-2 codec, 3 timestamp type, 4 transactional, 5 control, 6 delete horizon
-//   23  int32   last offset delta        last offset - base offset; kept when compaction removes records
-//   27  int64   base timestamp           ms; record timestamps are deltas to it. The delete horizon if that bit is set
-//   35  int64   max timestamp            ms; with LogAppendTime the timestamp of every record
-//   43  int64   producer id              -1: neither idempotent nor transactional
+//   16  int8    magic                    2. Formats 0 and 1 have their magic at the same position
+//   17  uint32  CRC-32C                  covers the attributes through the end of the batch
+//   21  int16   attributes               bits 0-2 codec, 3 timestamp type, 4 transactional, 5 control,
+//                                        6 delete horizon
+//   23  int32   last offset delta        last offset - base offset. Compaction does not change it
+//   27  int64   base timestamp           ms. Base of the record timestamps, and the delete horizon if flagged
+//   35  int64   max timestamp            ms. With LogAppendTime, the timestamp of every record
+//   43  int64   producer id              -1 if neither idempotent nor transactional
 //   51  int16   producer epoch
-//   53  int32   base sequence            sequence of the first record; wraps from 2^31-1 to 0
+//   53  int32   base sequence            sequence of the first record. Wraps from 2^31-1 to 0
 //   57  int32   record count
-//   61          records, compressed as one piece if the codec says so
+//   61          records                  compressed together if the batch has a codec
 //
-// Base offset and leader epoch lie outside the CRC, so that a broker can assign them without touching it.
+// The CRC excludes the base offset and leader epoch, so the broker can assign them without recomputing it.
 //
-// The functions take (bytes, at): the batch begins at `at` and the caller has made sure that its 61 bytes are there
-// (`checkBatch`, `batchEnd`). They do not allocate. Int64 fields come as numbers; `checkBatch` refuses batches
-// in which they are not safe integers.
+// Each function takes `(bytes, at)`, where the batch starts at `at`. The caller must ensure that all 61
+// header bytes are present (`checkBatch`, `batchEnd`). The functions do not allocate. They return int64
+// fields as numbers, and `checkBatch` rejects values that are not safe integers.
 
 import { crc32c } from '../crc32c.ts';
 
-/** Bytes before `length` starts to count: base offset and the length itself. */
+/** The size of the base offset and length fields, which `length` does not include. */
 export const LOG_OVERHEAD = 12;
-/** Size of the header, in bytes: the smallest batch there is. */
+/** The header size in bytes, which is also the minimum batch size. */
 export const RECORD_BATCH_OVERHEAD = 61;
 
 export const BATCH_BASE_OFFSET_AT = 0;
@@ -57,7 +59,7 @@ export const TRANSACTIONAL_FLAG = 0x10;
 export const CONTROL_FLAG = 0x20;
 export const DELETE_HORIZON_FLAG = 0x40;
 
-/** Who sets the timestamps: the producer, or the broker as it appends. */
+/** Whether the producer or the broker sets the timestamps. */
 export type TimestampType = 'CreateTime' | 'LogAppendTime';
 
 const TWO_TO_32 = 2 ** 32;
@@ -70,7 +72,7 @@ function int32(bytes: Uint8Array, at: number): number {
   return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!;
 }
 
-/** The nearest number; exact for safe integers. */
+/** Exact for safe integers, otherwise rounded. */
 function int64(bytes: Uint8Array, at: number): number {
   return int32(bytes, at) * TWO_TO_32 + (int32(bytes, at + 4) >>> 0);
 }
@@ -98,12 +100,14 @@ export function batchBaseOffset(bytes: Uint8Array, at: number): number {
   return int64(bytes, at + BATCH_BASE_OFFSET_AT);
 }
 
-/** Size of the whole batch as its length field says, header included; not checked against the bytes there are. */
+/**
+ * Returns the total batch size according to its length field. Does not check it against the available bytes.
+ */
 export function batchSizeInBytes(bytes: Uint8Array, at: number): number {
   return LOG_OVERHEAD + int32(bytes, at + BATCH_LENGTH_AT);
 }
 
-/** -1 where the writer did not know it (producers). */
+/** Returns -1 if the leader epoch is not set, as in a batch from a producer. */
 export function batchLeaderEpoch(bytes: Uint8Array, at: number): number {
   return int32(bytes, at + BATCH_LEADER_EPOCH_AT);
 }
@@ -112,12 +116,12 @@ export function batchMagic(bytes: Uint8Array, at: number): number {
   return (bytes[at + BATCH_MAGIC_AT]! << 24) >> 24;
 }
 
-/** The stored checksum, as an unsigned number. */
+/** Returns the stored checksum as an unsigned integer. */
 export function batchCrc(bytes: Uint8Array, at: number): number {
   return int32(bytes, at + BATCH_CRC_AT) >>> 0;
 }
 
-/** The checksum that the batch should have. */
+/** Computes the checksum from the content of the batch. */
 export function batchComputedCrc(bytes: Uint8Array, at: number): number {
   return crc32c(bytes, at + BATCH_ATTRIBUTES_AT, at + batchSizeInBytes(bytes, at));
 }
@@ -126,7 +130,7 @@ export function batchAttributes(bytes: Uint8Array, at: number): number {
   return int16(bytes, at + BATCH_ATTRIBUTES_AT);
 }
 
-/** The codec's id: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd; 5 to 7 mean nothing (yet). */
+/** Returns the codec ID: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd. IDs 5 to 7 are unassigned. */
 export function batchCodecId(bytes: Uint8Array, at: number): number {
   return bytes[at + BATCH_ATTRIBUTES_AT + 1]! & CODEC_MASK;
 }
@@ -139,17 +143,20 @@ export function batchIsTransactional(bytes: Uint8Array, at: number): boolean {
   return (bytes[at + BATCH_ATTRIBUTES_AT + 1]! & TRANSACTIONAL_FLAG) !== 0;
 }
 
-/** Its records are markers of a transaction's end, not for applications. */
+/** Whether this is a control batch, which holds a transaction marker instead of application records. */
 export function batchIsControl(bytes: Uint8Array, at: number): boolean {
   return (bytes[at + BATCH_ATTRIBUTES_AT + 1]! & CONTROL_FLAG) !== 0;
 }
 
-/** The base timestamp is a delete horizon (KIP-534). */
+/** Whether the base timestamp is a delete horizon (KIP-534). */
 export function batchHasDeleteHorizon(bytes: Uint8Array, at: number): boolean {
   return (bytes[at + BATCH_ATTRIBUTES_AT + 1]! & DELETE_HORIZON_FLAG) !== 0;
 }
 
-/** When (ms) compaction may drop the tombstones and markers of this batch; undefined when it has not been set. */
+/**
+ * Returns the time in ms after which compaction may drop the tombstones and markers of this batch, or
+ * undefined if it is not set.
+ */
 export function batchDeleteHorizon(bytes: Uint8Array, at: number): number | undefined {
   return batchHasDeleteHorizon(bytes, at) ? batchBaseTimestamp(bytes, at) : undefined;
 }
@@ -162,7 +169,7 @@ export function batchLastOffset(bytes: Uint8Array, at: number): number {
   return batchBaseOffset(bytes, at) + batchLastOffsetDelta(bytes, at);
 }
 
-/** The offset after this batch: where the next one may begin. */
+/** Returns the offset after the last record of the batch. */
 export function batchNextOffset(bytes: Uint8Array, at: number): number {
   return batchLastOffset(bytes, at) + 1;
 }
@@ -187,7 +194,7 @@ export function batchBaseSequence(bytes: Uint8Array, at: number): number {
   return int32(bytes, at + BATCH_BASE_SEQUENCE_AT);
 }
 
-/** The sequence of the last record, wrapped; -1 when the batch has none. */
+/** Returns the sequence number of the last record, or -1 if the batch has no sequence. */
 export function batchLastSequence(bytes: Uint8Array, at: number): number {
   const base = batchBaseSequence(bytes, at);
   return base === NO_SEQUENCE ? NO_SEQUENCE : addToSequence(base, batchLastOffsetDelta(bytes, at));
@@ -197,22 +204,22 @@ export function batchRecordCount(bytes: Uint8Array, at: number): number {
   return int32(bytes, at + BATCH_RECORD_COUNT_AT);
 }
 
-/** Sequences count from 0 to 2^31-1 and then from 0 again. */
+/** Adds to a sequence number, wrapping from 2^31-1 to 0. */
 export function addToSequence(sequence: number, increment: number): number {
   return (sequence + increment) % 2 ** 31;
 }
 
-/** Outside the CRC. */
+/** Sets the base offset. The CRC does not cover this field. */
 export function setBatchBaseOffset(bytes: Uint8Array, at: number, offset: number): void {
   setInt64(bytes, at + BATCH_BASE_OFFSET_AT, offset);
 }
 
-/** Outside the CRC. */
+/** Sets the leader epoch. The CRC does not cover this field. */
 export function setBatchLeaderEpoch(bytes: Uint8Array, at: number, epoch: number): void {
   setInt32(bytes, at + BATCH_LEADER_EPOCH_AT, epoch);
 }
 
-/** Sets timestamp type and max timestamp and, if that changes anything, the CRC (which takes a pass over the batch). */
+/** Sets the timestamp type and max timestamp. If either changes, recomputes the CRC over the entire batch. */
 export function setBatchMaxTimestamp(
   bytes: Uint8Array,
   at: number,
@@ -230,7 +237,7 @@ export function setBatchMaxTimestamp(
 /** All fields of a header, for `writeBatchHeader`. */
 export interface BatchHeader {
   readonly baseOffset: number;
-  /** Of the whole batch: header and (compressed) records. */
+  /** The total size of the header and the (compressed) records. */
   readonly sizeInBytes: number;
   readonly leaderEpoch: number;
   readonly attributes: number;
@@ -244,8 +251,9 @@ export interface BatchHeader {
 }
 
 /**
- * Writes the header of a batch whose records already lie behind it, and computes its CRC.
- * @throws RangeError when an int64 is not a safe integer or the batch would end beyond the bytes
+ * Writes the header and CRC of a batch whose records are already in place.
+ *
+ * @throws RangeError if an int64 is not a safe integer or the batch does not fit into `bytes`
  */
 export function writeBatchHeader(bytes: Uint8Array, at: number, header: BatchHeader): void {
   if (at + header.sizeInBytes > bytes.length) throw new RangeError('the batch ends beyond its bytes');
@@ -264,7 +272,7 @@ export function writeBatchHeader(bytes: Uint8Array, at: number, header: BatchHea
   setInt32(bytes, at + BATCH_CRC_AT, batchComputedCrc(bytes, at));
 }
 
-/** True when the int64 field at `at` fits a safe integer. */
+/** Whether the int64 at `at` is a safe integer. */
 export function isSafeInt64(bytes: Uint8Array, at: number): boolean {
   return Number.isSafeInteger(int64(bytes, at));
 }

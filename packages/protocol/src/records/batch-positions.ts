@@ -1,24 +1,28 @@
-// Finding batches in bytes, by magic byte and length field only: for the records of a produce or fetch, and for scanning segments.
+// Finds batch boundaries from the length fields alone. Used for produce and fetch payloads and for scanning
+// segments.
 //
-//   bytes:  [ batch ][ batch ][ batch ][ par        a fetch may end in part of a batch; a segment in a torn write
-//           ^at                        ^            where the walk ends
+//   bytes:  [ batch ][ batch ][ batch ][ par        a fetch or a torn segment may end in a partial batch
+//           ^at                        ^            the scan stops here
 
 import { BATCH_MAGIC_AT, RECORD_BATCH_OVERHEAD, batchSizeInBytes } from './batch-header.ts';
 
 /**
- * The end of the batch that begins at `at`, or -1 when the bytes up to `end` do not hold all of it (or its length field cannot be
- * true). Says nothing of its content: see `checkBatch`.
+ * Returns the end position of the batch at `at`, or -1 if the batch is incomplete or its length is invalid.
+ * Use `checkBatch` to validate the content.
  */
 export function batchEnd(bytes: Uint8Array, at: number, end: number = bytes.length): number {
-  // Formats 0 and 1 share base offset, length and the place of the magic byte, but need fewer bytes.
+  // Formats 0 and 1 have the same layout up to the magic byte, but a shorter header.
   if (end - at <= BATCH_MAGIC_AT) return -1;
   const size = batchSizeInBytes(bytes, at);
   return size <= BATCH_MAGIC_AT || size > end - at ? -1 : at + size;
 }
 
 /**
- * Where each whole batch in `bytes[at, end)` begins, up to the first that is not whole.
- * A batch must still be checked; when its header is to be read unchecked, compare its size with RECORD_BATCH_OVERHEAD first.
+ * Yields the start position of each complete batch in `bytes[at, end)`, and stops at the first incomplete
+ * one.
+ *
+ * The batches are not validated. Before reading the header of an unvalidated batch, check that its size is at
+ * least RECORD_BATCH_OVERHEAD.
  */
 export function* batchPositions(
   bytes: Uint8Array,
@@ -34,7 +38,7 @@ export function* batchPositions(
   }
 }
 
-/** How many bytes of `bytes[at, end)` are whole batches. */
+/** Returns the total size of the complete batches at the start of `bytes[at, end)`. */
 export function wholeBatchesSize(bytes: Uint8Array, at = 0, end: number = bytes.length): number {
   let position = at;
   for (;;) {
@@ -44,7 +48,7 @@ export function wholeBatchesSize(bytes: Uint8Array, at = 0, end: number = bytes.
   }
 }
 
-/** True when the batch has all of a header: the functions of `batch-header.ts` may be used on it. */
+/** Whether the range is long enough for the functions in `batch-header.ts`. */
 export function hasWholeHeader(at: number, end: number): boolean {
   return end - at >= RECORD_BATCH_OVERHEAD;
 }

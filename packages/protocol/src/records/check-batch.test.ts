@@ -1,4 +1,4 @@
-// The verdicts, one by one, and that there is always one.
+// Tests each validation failure, and that validation never throws.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -16,7 +16,7 @@ function batch(options: BatchOptions = {}): Buffer {
   return Buffer.from(buildBatch({ records: [{ value }, { value }, { value }], ...options }));
 }
 
-/** A batch with something changed and the CRC made right again. */
+/** Modifies a batch and recomputes its CRC. */
 function changed(change: (bytes: Buffer) => void, options: BatchOptions = {}): Buffer {
   const bytes = batch(options);
   change(bytes);
@@ -82,7 +82,7 @@ const bad: readonly (readonly [string, Uint8Array, BatchFailure, BatchFailure | 
     'unsafe-int64',
     'unsafe-int64',
   ],
-  // From here on only a producer is refused.
+  // The remaining cases are invalid only when they come from a producer.
   ['no records', changed((bytes) => bytes.writeInt32BE(0, 57)), 'no-records', undefined],
   ['gaps', changed((bytes) => bytes.writeInt32BE(2, 57)), 'record-count-mismatch', undefined],
   ['control batch', batch({ ...idempotent, control: true, transactional: true }), 'control-batch', undefined],
@@ -146,7 +146,7 @@ test('any bytes get a verdict', () => {
       },
     ),
   );
-  // A header that passes for one up to its fields.
+  // Random headers with a valid length, magic and CRC reach the field checks.
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 61, maxLength: 100 }), origin, (bytes, from) => {
       const batch = changedHeader(bytes);

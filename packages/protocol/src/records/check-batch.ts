@@ -1,16 +1,16 @@
-// The verdict on a batch: may it be stored, or has what was stored stayed what it was? Total: it looks at nothing but the
-// header and the CRC, answers for any bytes, and never throws.
+// Validates a produced or stored batch by its header and CRC, without decoding records. Accepts any input and
+// never throws.
 //
-// The checks, in this order, each relying on those before:
+// The checks run in this order, and each relies on the previous ones:
 //
-//   size     the header is there, and the length field lies within the bytes
-//   magic    2
-//   CRC      the bytes are what the writer wrote
-//   fields   they make sense together; a producer's batch must also be as a producer may write it
+//   size     the header is complete, and the batch fits into the available bytes
+//   magic    is 2
+//   CRC      matches the content
+//   fields   are consistent. A batch from a producer must meet additional rules
 //
-// The rules are those by which Kafka refuses a produced batch (its LogValidator and DefaultRecordBatch), and some for
-// nonsense that it lets pass: a codec that does not exist, a producer without an epoch, a transaction without a producer, int64 values
-// beyond safe integers. Records are not decoded.
+// The rules follow Kafka's LogValidator and DefaultRecordBatch. We also reject some invalid batches that
+// Kafka accepts: an unknown codec, a producer ID without an epoch, a transaction without a producer ID, and
+// int64 values that are not safe integers.
 
 import {
   BATCH_BASE_OFFSET_AT,
@@ -40,25 +40,24 @@ import {
 import { CODEC_NAMES } from '../compression/codec.ts';
 
 /**
- * - `too-short`               fewer bytes than a header has, or than the length field says
- * - `length-out-of-bounds`    the length field says less than a header
- * - `old-magic`               format 0 or 1, which Kafka 4 does not take from producers any more
- * - `unknown-magic`           any other format
- * - `crc-mismatch`
- * - `unknown-codec`
- * - `negative-record-count`
- * - `offset-range`            last offset delta negative, or smaller than the number of records needs
- * - `unsafe-int64`            an offset, timestamp or producer id is not a safe integer
+ * - `too-short`: fewer bytes than the header or the length field requires.
+ * - `length-out-of-bounds`: the length field is smaller than a header.
+ * - `old-magic`: format 0 or 1, which Kafka 4 no longer accepts from producers.
+ * - `unknown-magic`: any other format except 2.
+ * - `crc-mismatch`, `unknown-codec`, `negative-record-count`.
+ * - `offset-range`: the last offset delta is negative or too small for the record count.
+ * - `unsafe-int64`: an offset, timestamp or producer ID is not a safe integer.
  *
- * Of producers only:
- * - `no-records`
- * - `record-count-mismatch`   last offset delta is not record count - 1
- * - `control-batch`           only the broker writes these
- * - `log-append-time`         only the broker sets this timestamp type
- * - `unsafe-timestamp`        the base timestamp is not a safe integer; the max timestamp is what the records say, whatever stands there
- * - `missing-sequence`        producer id without base sequence
- * - `missing-producer-epoch`  producer id without epoch
- * - `missing-producer-id`     a transactional batch without producer id
+ * Only for batches from producers:
+ * - `no-records`: the batch is empty.
+ * - `record-count-mismatch`: the last offset delta is not the record count minus 1.
+ * - `control-batch`: only the broker may write control batches.
+ * - `log-append-time`: only the broker may set this timestamp type.
+ * - `unsafe-timestamp`: the base timestamp is not a safe integer. The max timestamp is not checked, because
+ *   the broker recomputes it from the records.
+ * - `missing-sequence`: a producer ID without a base sequence.
+ * - `missing-producer-epoch`: a producer ID without an epoch.
+ * - `missing-producer-id`: a transactional batch without a producer ID.
  */
 export type BatchFailure =
   | 'too-short'
@@ -79,14 +78,14 @@ export type BatchFailure =
   | 'missing-producer-epoch'
   | 'missing-producer-id';
 
-/** The Kafka error with which a produce that holds such a batch is answered. */
+/** The Kafka error that a produce request gets for each failure. */
 export const BATCH_FAILURE_ERRORS: Readonly<
   Record<
     BatchFailure,
     'CORRUPT_MESSAGE' | 'INVALID_RECORD' | 'INVALID_TIMESTAMP' | 'UNSUPPORTED_COMPRESSION_TYPE'
   >
 > = {
-  // Kafka finds no whole batch in it.
+  // Kafka reports this when it finds no complete batch.
   'too-short': 'INVALID_RECORD',
   'length-out-of-bounds': 'CORRUPT_MESSAGE',
   'old-magic': 'INVALID_RECORD',
@@ -107,12 +106,12 @@ export const BATCH_FAILURE_ERRORS: Readonly<
 };
 
 /**
- * - `producer`  as it came in a produce request: base offset still to be assigned, one offset per record
- * - `log`       as it is stored: compaction may have taken records out, and control batches are welcome
+ * - `producer`: from a produce request. The base offset is unassigned, and the offsets have no gaps.
+ * - `log`: from storage. Compaction may have removed records, and control batches are allowed.
  */
 export type BatchOrigin = 'producer' | 'log';
 
-/** What is wrong with the batch at `at` in `bytes[at, end)`; undefined when nothing is. The CRC takes one pass over it. */
+/** Validates the batch in `bytes[at, end)`, including its CRC. Returns undefined if it is valid. */
 export function checkBatch(
   bytes: Uint8Array,
   at: number,
@@ -126,7 +125,7 @@ export function checkBatch(
   );
 }
 
-/** `checkBatch` without the CRC, where something else has proved that the bytes are those which were written. */
+/** Like `checkBatch`, but skips the CRC. Use it when the bytes have already been verified. */
 export function checkBatchHeader(
   bytes: Uint8Array,
   at: number,
@@ -138,7 +137,7 @@ export function checkBatchHeader(
 
 function checkFrame(bytes: Uint8Array, at: number, end: number): BatchFailure | undefined {
   const available = Math.min(end, bytes.length) - at;
-  // The magic byte first: a batch of an older format can be shorter than a header of this one.
+  // Check the magic byte first, because a batch in an older format can be shorter than a v2 header.
   if (available > BATCH_MAGIC_AT) {
     const magic = batchMagic(bytes, at);
     if (magic === 0 || magic === 1) return 'old-magic';

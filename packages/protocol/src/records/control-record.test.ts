@@ -1,4 +1,4 @@
-// Markers that are none. Good ones are compared with Java's in golden-batches.test.ts.
+// Tests invalid markers. golden-batches.test.ts compares valid markers with those of Java.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

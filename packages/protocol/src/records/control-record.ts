@@ -1,7 +1,7 @@
-// Control records: the markers that end a transaction in a partition. A control batch holds one record:
+// Reads and writes transaction markers. A control batch contains one record:
 //
-//   key     int16 version = 0, int16 type: 0 abort, 1 commit (2 and more: KRaft's own, never in a topic's partition here)
-//   value   int16 version = 0, int32 epoch of the transaction coordinator that wrote it
+//   key     int16 version = 0, int16 type: 0 abort, 1 commit (higher types are used only by KRaft)
+//   value   int16 version = 0, int32 epoch of the transaction coordinator
 
 import { BatchBuilder } from './record-writer.ts';
 import type { BatchOptions } from './record-writer.ts';
@@ -23,11 +23,11 @@ export interface EndTransactionOptions extends Pick<BatchOptions, 'baseOffset' |
   readonly coordinatorEpoch: number;
   readonly producerId: number;
   readonly producerEpoch: number;
-  /** ms since 1970. */
+  /** Milliseconds since the Unix epoch. */
   readonly timestamp: number;
 }
 
-/** The control batch that ends the transaction of a producer in one partition. */
+/** Builds the control batch that ends the transaction of a producer in one partition. */
 export function buildEndTransactionBatch(options: EndTransactionOptions): Uint8Array {
   const { type, coordinatorEpoch, timestamp, ...batchOptions } = options;
   const key = new Uint8Array(KEY_SIZE);
@@ -40,8 +40,9 @@ export function buildEndTransactionBatch(options: EndTransactionOptions): Uint8A
 }
 
 /**
- * Reads the record of a control batch; undefined when its type is none that ends a transaction. Newer versions may only add fields
- * behind those known, so the version is not looked at unless it is negative.
+ * Parses a control record. Returns undefined if it is not a transaction marker. Accepts any non-negative
+ * version, because newer versions may only append fields.
+ *
  * @throws RecordError
  */
 export function readEndTransactionMarker(

@@ -1,5 +1,5 @@
-// Batches written by Kafka's own Java classes, with what those read from them: fixtures/java-batches.txt, which
-// test/interop/java-records/RecordsTool.java prints (`write 1`). Each is read here, and written again from what was read.
+// Reads and rebuilds batches that Kafka's Java classes wrote. fixtures/java-batches.txt has each batch and
+// the Java dump of it. It is the output of test/interop/java-records/RecordsTool.java (`write 1`).
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -45,7 +45,7 @@ function goldenBatches(): Golden[] {
 
 const golden = goldenBatches();
 
-/** What to ask `buildBatch` for to get the same batch. */
+/** Returns the `buildBatch` options that reproduce the batch. */
 function optionsOf(bytes: Uint8Array): BatchOptions & { records: NewRecord[] } {
   const logAppendTime =
     batchTimestampType(bytes, 0) === 'LogAppendTime' ? batchMaxTimestamp(bytes, 0) : undefined;
@@ -80,7 +80,7 @@ for (const { name, bytes, dump } of golden) {
     const rebuilt = buildBatch(optionsOf(bytes));
     assert.equal(checkBatch(rebuilt, 0, rebuilt.length, 'log'), undefined);
     assert.deepEqual(dumpBatch(rebuilt).slice(1), dump.slice(1));
-    // With LogAppendTime the producer's own timestamps are gone for the reader, so the deltas differ.
+    // With LogAppendTime, the reader does not see the original timestamps, so the rebuilt deltas differ.
     if (batchCodecId(bytes, 0) === 0 && batchTimestampType(bytes, 0) === 'CreateTime') {
       assert.deepEqual(Buffer.from(rebuilt), bytes);
     }

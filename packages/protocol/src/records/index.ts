@@ -1,4 +1,4 @@
-// Record batches: header view, checks, reading and building.
+// Record batches: header access, validation, reading and building.
 
 export * from './batch-header.ts';
 export * from './batch-positions.ts';

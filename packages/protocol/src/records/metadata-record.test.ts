@@ -1,4 +1,3 @@
-// Records of the controllers' log: what is written is read, and any other bytes end in a clear error.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import fc from 'fast-check';

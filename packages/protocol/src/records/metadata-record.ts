@@ -1,11 +1,13 @@
-// A record of the controllers' log (`__cluster_metadata`) and of its snapshots. Its value is a frame around one message:
+// Reads and writes records of the KRaft metadata log (`__cluster_metadata`) and its snapshots. The record
+// value is a framed message:
 //
 //   uvarint   frame version, 1
-//   uvarint   kind of the message (Kafka calls it its API key)
-//   uvarint   version of the message
-//   then      the message
+//   uvarint   record type (Kafka calls it the API key)
+//   uvarint   message version
+//   ...       the message
 //
-// The kinds that tell of topics, settings and producer ids are decoded; the others are named and no more.
+// Only the types that describe topics, configs, feature levels and producer IDs are decoded. Other types are
+// only identified by name.
 
 import type { Codec } from '../codec.ts';
 import { configRecord, type ConfigRecord } from '../generated/metadata/config-record.ts';
@@ -41,9 +43,9 @@ type KnownRecord = {
   };
 }[keyof Messages];
 
-/** A record of a kind that is not decoded here. */
+/** A record of a type that this module does not decode. */
 interface OtherRecord {
-  /** Kafka's name, or `kind N`. */
+  /** Kafka's name for the type, or `kind N` if it is unknown. */
   readonly name: string & {};
   readonly kind: number;
   readonly version: number;
@@ -97,7 +99,7 @@ function isKnown(name: string): name is keyof Messages {
   return Object.hasOwn(CODECS, name);
 }
 
-/** @throws RecordError, DecodeError */
+/** @throws RecordError or DecodeError */
 export function readMetadataRecord(value: Uint8Array | null): MetadataRecord {
   if (value === null) throw new RecordError('a record of the metadata log has no value');
   const reader = new Reader(value);
@@ -111,11 +113,15 @@ export function readMetadataRecord(value: Uint8Array | null): MetadataRecord {
   if (!isKnown(name)) return { name, kind, version, message: undefined };
   const message = CODECS[name].decode(reader, version);
   reader.expectEnd();
-  // The codec is that of the name.
+  // The cast is safe because the codec was selected by `name`.
   return { name, kind, version, message } as KnownRecord;
 }
 
-/** The value of a record, for tests and tools. @throws EncodeError */
+/**
+ * Encodes a record value. Used by tests and tools.
+ *
+ * @throws EncodeError
+ */
 export function writeMetadataRecord<Name extends keyof Messages>(
   name: Name,
   message: Messages[Name],

@@ -1,4 +1,4 @@
-// What the reader of records throws for bytes that are none: the batch passed its CRC, so whoever wrote it wrote nonsense.
+// Thrown for malformed records. The batch has passed its CRC check, so the writer of the batch is at fault.
 
 export class RecordError extends Error {
   override readonly name = 'RecordError';

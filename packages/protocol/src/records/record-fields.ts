@@ -1,7 +1,8 @@
-// The parts of a record that have a size in front: key, value, headers. Their layout is drawn in `record-writer.ts`; whoever writes records writes them
-// with these, so that all records look the same.
+// Writes the length-prefixed fields of a record: key, value and headers. All record writers share these
+// functions. See record-writer.ts for the layout.
 //
-// Must stay true: each `write…` writes exactly the bytes that its `…Size` tells, and returns where they end.
+// Invariants: each `write…` function writes exactly the number of bytes that its `…Size` function returns,
+// and returns the end position.
 
 import { utf8Size, writeUtf8 } from './utf8.ts';
 import { varintSize, writeVarint } from './varint.ts';
@@ -11,15 +12,15 @@ export interface RecordHeader {
   readonly value: Uint8Array | null;
 }
 
-/** Up to this many bytes, a loop is faster than a call of `set`. */
+/** Up to this many bytes, a loop is faster than `set`. */
 const SHORT_FIELD = 24;
 
-/** Bytes of a key or value with its size in front; null takes one. */
+/** Returns the encoded size of a key or value, including its length prefix. Null takes one byte. */
 export function fieldSize(field: Uint8Array | null): number {
   return field === null ? 1 : varintSize(field.length) + field.length;
 }
 
-/** Bytes of all headers with their number in front. */
+/** Returns the encoded size of the headers, including their count. */
 export function headersSize(headers: readonly RecordHeader[]): number {
   let size = varintSize(headers.length);
   for (const { key, value } of headers) {
@@ -39,7 +40,6 @@ export function writeField(bytes: Uint8Array, at: number, field: Uint8Array | nu
   return start + size;
 }
 
-/** Writes all headers. */
 export function writeHeaders(bytes: Uint8Array, at: number, headers: readonly RecordHeader[]): number {
   let end = writeVarint(bytes, at, headers.length);
   for (const { key, value } of headers) {

@@ -1,5 +1,5 @@
-// The headers of one record, for those who read them later than the record: `RecordCursor` hands out their bytes, which it has checked.
-// The layout is drawn in `record-writer.ts`.
+// Decodes record headers lazily from bytes that `RecordCursor` has validated. See record-writer.ts for the
+// layout.
 
 import { RecordError } from './record-error.ts';
 import type { RecordHeader } from './record-writer.ts';

@@ -1,8 +1,9 @@
-// The `records` of an answer: whoever writes one has the batches in several pieces, whoever has read one has a single piece.
+// The `records` field of a response. It may be several buffers when encoding, and is always one buffer after
+// decoding.
 
 export type RecordPieces = Uint8Array | readonly Uint8Array[];
 
-/** The batches in one piece; no bytes for null. Copies only when there are several pieces. */
+/** Returns the batches as one buffer, which is empty for null. Copies only if there are several buffers. */
 export function inOnePiece(records: RecordPieces | null): Uint8Array {
   if (records === null) return new Uint8Array(0);
   if (records instanceof Uint8Array) return records;

@@ -1,4 +1,4 @@
-// Records: what was appended is read back, views are views, and bytes that are no records give RecordError and nothing else.
+// Tests round trips, zero-copy reads and the handling of malformed records.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -134,7 +134,7 @@ test('a batch that would decompress beyond the limit is refused', async () => {
   }
 });
 
-/** A batch whose records are exactly these bytes. */
+/** Builds a batch with these raw record bytes. */
 function batchOf(records: readonly number[], count: number): Uint8Array {
   const batch = Buffer.concat([buildBatch({ records: [] }), Uint8Array.from(records)]);
   batch.writeInt32BE(batch.length - 12, 8);

@@ -1,12 +1,13 @@
-// Reading the records of one batch, one after the other, without copying: key, value and header values are views of the batch, or of
-// its decompressed records. The layout is drawn in `record-writer.ts`.
+// Reads the records of one batch without copying. Keys, values and header values are views of the batch or of
+// its decompressed content. See record-writer.ts for the layout.
 //
-// A cursor stands on one record at a time and allocates nothing until a field is asked for, so that compaction can look at keys only
-// and a search by timestamp at none. `readRecords` gives plain objects for those who want all.
+// A cursor allocates only when a field is accessed, so compaction can read only keys, and a timestamp search
+// needs no allocation. `readRecords` returns plain objects instead.
 //
-// Must stay true, whatever the bytes: either every record is read to its very end and the records fill the batch exactly, or
-// RecordError or CompressionError is thrown; decompressed records take at most `maxDecompressedSize` bytes. The batch itself must have
-// passed `checkBatch`.
+// Invariants, for any batch that has passed `checkBatch`:
+// - Either the records are well-formed and fill the batch exactly, or RecordError or CompressionError is
+//   thrown.
+// - The decompressed records take at most `maxDecompressedSize` bytes.
 
 import { decompress, decompressAsync, MAX_DECOMPRESSED_SIZE } from '../compression/compression.ts';
 import {
@@ -24,10 +25,10 @@ import { RecordError } from './record-error.ts';
 import { readRecordHeaders } from './record-headers.ts';
 import type { RecordHeader } from './record-writer.ts';
 
-/** A record as read. Its bytes are views: they keep the whole batch alive and change if it does. */
+/** A decoded record. Its byte fields are views, so they retain the batch buffer and reflect changes to it. */
 export interface RecordView {
   readonly offset: number;
-  /** ms since 1970; -1 for none. With LogAppendTime that of the batch. */
+  /** Milliseconds since the Unix epoch, or -1 if not set. With LogAppendTime, this is the batch timestamp. */
   readonly timestamp: number;
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
@@ -35,15 +36,15 @@ export interface RecordView {
 }
 
 export interface ReadOptions {
-  /** Default MAX_DECOMPRESSED_SIZE. */
+  /** The limit in bytes. Defaults to MAX_DECOMPRESSED_SIZE. */
   readonly maxDecompressedSize?: number;
 }
 
 const NO_HEADERS: readonly RecordHeader[] = [];
 
-/** Stands before the first record until `next` is called. */
+/** Iterates over the records of a batch. Call `next` to move to the first record. */
 export class RecordCursor {
-  /** Of the record stood on. */
+  /** The offset of the current record. */
   offset = -1;
   timestamp = -1;
   headerCount = 0;
@@ -54,12 +55,12 @@ export class RecordCursor {
   readonly #baseOffset: number;
   readonly #lastOffset: number;
   readonly #baseTimestamp: number;
-  /** With LogAppendTime the timestamp of all records. */
+  /** With LogAppendTime, the timestamp of all records. */
   readonly #logAppendTime: number | undefined;
   #read = 0;
-  /** Where to read on. */
+  /** The read position. */
   #at: number;
-  /** Where the record stood on begins, and ends. */
+  /** The start of the current record. */
   #recordAt = 0;
   #recordEnd = 0;
   #behindTimestamp = 0;
@@ -69,7 +70,10 @@ export class RecordCursor {
   #valueSize = -1;
   #headersAt = 0;
 
-  /** `records`: the batch's records, decompressed, at `[recordsAt, recordsEnd)`. Use `openBatch`. */
+  /**
+   * Use `openBatch` instead of this constructor. `records[recordsAt, recordsEnd)` holds the decompressed
+   * records.
+   */
   constructor(batch: Uint8Array, at: number, records: Uint8Array, recordsAt: number, recordsEnd: number) {
     this.#bytes = records;
     this.#at = recordsAt;
@@ -83,7 +87,8 @@ export class RecordCursor {
   }
 
   /**
-   * Moves to the next record; false behind the last.
+   * Advances to the next record. Returns false after the last one.
+   *
    * @throws RecordError
    */
   next(): boolean {
@@ -102,7 +107,9 @@ export class RecordCursor {
   }
 
   /**
-   * The same for those who want `offset` and `timestamp` only: what follows them in the record is not looked at, which may be millions of headers.
+   * Like `next`, but reads only `offset` and `timestamp`. It skips the rest of the record, which may contain
+   * millions of headers.
+   *
    * @throws RecordError
    */
   nextTime(): boolean {
@@ -112,7 +119,7 @@ export class RecordCursor {
     return true;
   }
 
-  /** Reads the next record up to its offset; false behind the last. */
+  /** Reads the next record through its offset delta. Returns false after the last record. */
   #begin(): boolean {
     if (this.#read === this.#count) {
       if (this.#at !== this.#end) throw this.#error(`${this.#end - this.#at} bytes behind the last record`);
@@ -123,7 +130,7 @@ export class RecordCursor {
     if (size < 0 || size > this.#end - this.#at) throw this.#error(`record size ${size}`);
     const end = this.#at + size;
     this.#recordEnd = end;
-    // The attributes have no bit with a meaning: whatever they say is ignored, as by Kafka.
+    // Skip the attributes byte. No bits are defined, and Kafka ignores it too.
     if (size === 0) throw this.#error('record size 0');
     this.#at++;
     const timestamp = this.#baseTimestamp + this.#varlong(end);
@@ -146,12 +153,12 @@ export class RecordCursor {
     return this.#valueSize < 0 ? null : this.#view(this.#valueAt, this.#valueSize);
   }
 
-  /** The record's `headerCount` headers as they lie there, for `readRecordHeaders`. */
+  /** The encoded headers of the current record, for `readRecordHeaders`. */
   get headerBytes(): Uint8Array {
     return this.#view(this.#headersAt, this.#recordEnd - this.#headersAt);
   }
 
-  /** The record stood on as it lies there, its size in front. */
+  /** The encoded current record, including its length prefix. */
   get raw(): Uint8Array {
     return this.#bytes.subarray(this.#recordAt, this.#recordEnd);
   }
@@ -161,7 +168,7 @@ export class RecordCursor {
     return this.#recordEnd - this.#recordAt;
   }
 
-  /** Of `raw`, what follows the timestamp: offset delta, key, value, headers. */
+  /** The part of `raw` after the timestamp: offset delta, key, value and headers. */
   get rawBehindTimestamp(): Uint8Array {
     return this.#bytes.subarray(this.#behindTimestamp, this.#recordEnd);
   }
@@ -178,14 +185,14 @@ export class RecordCursor {
     return this.headerCount === 0 ? NO_HEADERS : readRecordHeaders(this.headerBytes, this.headerCount);
   }
 
-  /** A plain Uint8Array also where the bytes are a Buffer, and a third faster than `subarray`. */
+  /** Returns a plain Uint8Array even for a Buffer. This is a third faster than `subarray`. */
   #view(at: number, size: number): Uint8Array {
     return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + at, size);
   }
 
   #skipHeaders(end: number): void {
     const count = this.#varint(end);
-    // A header takes 2 bytes at least.
+    // A header takes at least 2 bytes.
     if (count < 0 || count * 2 > end - this.#at) throw this.#error(`${count} headers`);
     this.headerCount = count;
     this.#headersAt = this.#at;
@@ -198,7 +205,7 @@ export class RecordCursor {
     }
   }
 
-  /** Size of a field that lies between here and `end`; negative for null. */
+  /** Reads a field length and checks it against `end`. A negative length means null. */
   #fieldSize(end: number, what: string): number {
     const size = this.#varint(end);
     if (size > end - this.#at) throw this.#error(`${what} of ${size} bytes where ${end - this.#at} are left`);
@@ -246,12 +253,16 @@ export class RecordCursor {
   }
 }
 
-/** @throws CompressionError */
+/**
+ * Returns a cursor over the batch at `at`, decompressing it if necessary.
+ *
+ * @throws CompressionError
+ */
 export function openBatch(bytes: Uint8Array, at = 0, options: ReadOptions = {}): RecordCursor {
   const end = at + batchSizeInBytes(bytes, at);
   const start = at + RECORD_BATCH_OVERHEAD;
   const codec = batchCodecId(bytes, at);
-  // An empty batch may name a codec though it has nothing to decompress.
+  // An empty batch may specify a codec although it has no compressed data.
   if (codec === 0 || (start === end && batchRecordCount(bytes, at) === 0))
     return new RecordCursor(bytes, at, bytes, start, end);
   const maxSize = options.maxDecompressedSize ?? MAX_DECOMPRESSED_SIZE;
@@ -259,7 +270,7 @@ export function openBatch(bytes: Uint8Array, at = 0, options: ReadOptions = {}):
   return new RecordCursor(bytes, at, records, 0, records.length);
 }
 
-/** `openBatch` with the decompression off the event loop. Rejects with CompressionError. */
+/** Like `openBatch`, but decompresses off the event loop. Rejects with CompressionError. */
 export async function openBatchAsync(
   bytes: Uint8Array,
   at = 0,
@@ -272,7 +283,11 @@ export async function openBatchAsync(
   return new RecordCursor(bytes, at, records, 0, records.length);
 }
 
-/** All records of a batch as objects, read as they are asked for. @throws RecordError, CompressionError */
+/**
+ * Lazily yields the records of a batch as objects.
+ *
+ * @throws RecordError or CompressionError
+ */
 export function* readRecords(
   bytes: Uint8Array,
   at = 0,

@@ -32,7 +32,10 @@ const ANYTHING: RecordRules = {
   },
 };
 
-/** The newest timestamp, or undefined when the records are refused. The records come in pieces of so many bytes. */
+/**
+ * Validates the records in chunks of `chunkSize` bytes. Returns the max timestamp, or undefined if they are
+ * rejected.
+ */
 function walk(batch: Uint8Array, pieceSize = Infinity, rules = ANYTHING): number | undefined {
   const records = new RecordWalk(batch, 0, rules);
   try {
@@ -46,7 +49,7 @@ function walk(batch: Uint8Array, pieceSize = Infinity, rules = ANYTHING): number
   }
 }
 
-/** The same by the reader of records, which also takes batches in which offsets are missing: those are not a producer's. */
+/** The reference result from RecordCursor, plus a check for offset gaps, which only the cursor allows. */
 function read(batch: Uint8Array): number | undefined {
   const cursor = new RecordCursor(batch, 0, batch, RECORD_BATCH_OVERHEAD, batch.length);
   let newest = -1;
@@ -101,7 +104,7 @@ describe('the walk over records', () => {
       property(records, changes, pieceSizes, (list, changed, pieceSize) => {
         const batch = batchOf(list);
         const size = batch.length - RECORD_BATCH_OVERHEAD;
-        // Mostly near the beginning, where the numbers are and not the values.
+        // Mutate mostly near the start, where the varints are.
         for (const [at, byte] of changed) batch[RECORD_BATCH_OVERHEAD + (at % Math.min(size, 40))] = byte;
         const expected = read(batch);
         if (expected === undefined) refused++;
@@ -174,7 +177,7 @@ describe('the walk over records', () => {
     new DataView(batch.buffer, batch.byteOffset).setBigInt64(BATCH_BASE_TIMESTAMP_AT, 2n ** 53n - 5n);
     walk(batch, Infinity, rules);
     assert.deepEqual(broken.splice(0), ['1 too-new']);
-    // Sizes, attributes, a timestamp of 10 bytes, offset, no key, no value, no header.
+    // Size, attributes, a 10-byte timestamp, offset, null key, null value and no headers.
     const record = [15, 0, ...Array<number>(9).fill(0xff), 0x01, 0, 1, 1, 0];
     const longest = Buffer.concat([
       batchOf([{ timestamp: 10 }]).subarray(0, RECORD_BATCH_OVERHEAD),

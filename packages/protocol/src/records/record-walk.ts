@@ -1,36 +1,44 @@
-// Whether the records of a batch are what its header says, without reading any: a walk over their lengths, which makes no objects and copies nothing.
-// The records, decompressed, may come in pieces, cut anywhere. The layout is drawn in `record-writer.ts`.
+// Validates that the records of a batch match its header. It scans only the length fields, without allocating
+// or copying. The decompressed records may arrive in chunks that are split anywhere. See record-writer.ts for
+// the layout.
 //
-//   [ record ][ record ][ rec | ord ][ record ]        whole records: `#walkWhole`, where the broker's time goes
-//                           ^ a piece ends             anything else: `#step`, one field after the other, which remembers where it is
+//   [ record ][ record ][ rec | ord ][ record ]        complete records: `#fastPath`, the hot loop
+//                           ^ chunk boundary           anything else: `#slowPath`, a resumable state machine
 //
-// Only `#step` ever refuses: `#walkWhole` stops in front of a record that it cannot vouch for.
+// Only `#slowPath` reports errors. `#fastPath` stops before any record that it cannot prove valid.
 //
-// Must stay true, whatever the bytes: when `finish` has returned, `RecordCursor` reads the same bytes to their end without an error, and their offsets are
-// 0, 1, 2 ... behind the base offset. The memory taken does not depend on the bytes.
+// Invariants, for any input:
+// - If `finish` returns, `RecordCursor` can read all records without an error, and their offset deltas are 0,
+//   1, 2 and so on.
+// - Memory use is constant.
 import { NO_TIMESTAMP, batchBaseTimestamp, batchRecordCount } from './batch-header.ts';
 import { RecordError } from './record-error.ts';
 import { MAX_RECORD_HEADERS } from './record-headers.ts';
 
-/** What may be wrong with a record that is one. */
+/** The reason why a well-formed record violates the rules. */
 export type RecordRefusal = 'no-key' | 'too-old' | 'too-new';
 
-/** What is asked of single records. */
+/** The rules that each record must meet. */
 export interface RecordRules {
   readonly needsKey: boolean;
-  /** The timestamps that are allowed, in ms; a record without one (-1) always is, one that is no safe integer never. */
+  /**
+   * The allowed timestamp range, in ms. A missing timestamp (-1) is always allowed, and an unsafe integer
+   * never is.
+   */
   readonly oldest: number;
   readonly newest: number;
-  /** `max.decompressed.message.bytes`: a larger record body ends the walk with a RecordError. Default: no limit. */
+  /** `max.decompressed.message.bytes`. A larger record body throws RecordError. Unlimited by default. */
   readonly maxRecordBytes?: number;
-  /** Called for each record that breaks one of them; `index` counts from 0. */
+  /** Called for each record that violates a rule. `index` starts at 0. */
   refuse(index: number, why: RecordRefusal, timestamp: number): void;
 }
 
-/** Of one byte each: size, attributes, timestamp, offset, the sizes of key and value, the number of headers. */
+/** One byte each for size, attributes, timestamp, offset, key length, value length and header count. */
 const MIN_RECORD_SIZE = 7;
 
-/** What comes next in a record. Behind the value of a header comes the key of the next one. */
+/**
+ * The parser states, each named after the next expected field. HEADER_VALUE may be followed by HEADER_KEY.
+ */
 const SIZE = 0;
 const ATTRIBUTES = 1;
 const TIMESTAMP = 2;
@@ -48,16 +56,16 @@ const MANY_HEADERS = 64;
 const MAX_BATCH_HEADERS = 1_048_576;
 
 const LOWEST_INT32 = -(2 ** 31);
-/** Longest encodings of int32 and int64, in bytes. */
+/** The maximum encoded sizes of int32 and int64, in bytes. */
 const MAX_VARINT_SIZE = 5;
 const MAX_VARLONG_SIZE = 10;
 /**
- * Where the headers end that begin at `at`, or some other place when they may be none. Their number, in one byte, is `zigzag`; their keys and values
- * are short.
+ * Skips the headers at `at` and returns their end position. `zigzag` is their one-byte encoded count. Handles
+ * only short keys and values. For anything else, returns a position other than `end`.
  */
 function behindHeaders(bytes: Uint8Array, at: number, end: number, zigzag: number): number {
   if (zigzag >= 0x80 || (zigzag & 1) === 1) return -1;
-  // Each header is a key and a value.
+  // The zigzag count is twice the header count, which equals the number of keys plus values.
   for (let fields = zigzag; fields > 0; fields--) {
     if (at >= end) return -1;
     let size = bytes[at++]!;
@@ -77,26 +85,26 @@ export class RecordWalk {
   readonly #newest: number;
   readonly #maxRecordBytes: number;
   #maxTimestamp = NO_TIMESTAMP;
-  /** Records that have been walked over. */
+  /** The number of records validated so far. */
   #read = 0;
   #batchHeaders = 0;
 
-  // Of the record in which the last piece ended.
+  // The slow path state, for a record that spans chunks.
   #next = SIZE;
-  /** Bytes of a key or value that are still to come. */
+  /** The remaining bytes of the current key or value. */
   #skip = 0;
-  /** Bytes of the record that are still to come, those of `#skip` included. */
+  /** The remaining bytes of the current record, including `#skip`. */
   #left = 0;
   #headers = 0;
   #timestamp = NO_TIMESTAMP;
   #hasKey = false;
-  /** The number that is being read: how many bytes of it have been, and its sign and magnitude so far. */
+  /** The state of the current varint: the number of bytes read, and the sign and magnitude so far. */
   #digits = 0;
   #negative = false;
   #magnitude = 0;
   #scale = 1;
 
-  /** `at`: where the batch begins, whose header has passed `checkBatchHeader`. */
+  /** @param at the start of a batch that has passed `checkBatchHeader` */
   constructor(batch: Uint8Array, at: number, rules: RecordRules) {
     this.#count = batchRecordCount(batch, at);
     this.#baseTimestamp = batchBaseTimestamp(batch, at);
@@ -106,14 +114,15 @@ export class RecordWalk {
     this.#newest = Math.min(rules.newest, Number.MAX_SAFE_INTEGER);
   }
 
-  /** Of the records walked over the newest timestamp, in ms; -1 when none has one. */
+  /** The highest timestamp seen so far, in ms, or -1 if no record has one. */
   get maxTimestamp(): number {
     return this.#maxTimestamp;
   }
 
   /**
-   * Walks over the next piece of the records, `bytes[at, end)`.
-   * @throws RecordError when they are not those of the header; the walk is over then
+   * Validates the next chunk of records, `bytes[at, end)`.
+   *
+   * @throws RecordError if the records do not match the header. The validator is unusable afterwards.
    */
   push(bytes: Uint8Array, at: number, end: number): void {
     while (at < end) {
@@ -126,20 +135,26 @@ export class RecordWalk {
     }
   }
 
-  /** There are no more pieces. @throws RecordError when there should be */
+  /**
+   * Signals the end of the input.
+   *
+   * @throws RecordError if records are missing
+   */
   finish(): void {
     if (this.#read !== this.#count) throw this.#error('the batch ends before it does');
   }
 
   /**
-   * Over records that lie in the piece with all their bytes and break no rule, up to the first that may not; returns where that begins.
+   * Skips records that are complete within the chunk and clearly valid. Returns the position of the first
+   * other record.
    *
-   * Its numbers are read right here, in up to 4 bytes: a function for them makes it take twice as long. What a number is besides its 7 bits a byte shows
-   * in its size: the top bit of a byte lands where the next byte begins.
+   * Varints of up to 4 bytes are decoded inline, because a function call doubles the run time. The
+   * continuation bit of each byte stays in the accumulated value, so a size comparison shows whether another
+   * byte follows.
    */
   #walkWhole(bytes: Uint8Array, at: number, end: number): number {
     const count = this.#count;
-    // Timestamps are compared as they stand there: as distances from the base timestamp.
+    // Compare timestamps as deltas from the base timestamp.
     const lowest = this.#oldest - this.#baseTimestamp;
     const highest = this.#newest - this.#baseTimestamp;
     const { needsKey } = this.#rules;
@@ -199,7 +214,7 @@ export class RecordWalk {
     return at;
   }
 
-  /** On by one field after the other, to the end of a record or of the piece; returns where that is. */
+  /** Parses field by field up to the end of the record or the chunk, and returns that position. */
   #step(bytes: Uint8Array, at: number, end: number): number {
     for (;;) {
       if (this.#skip > 0) {
@@ -208,7 +223,8 @@ export class RecordWalk {
         this.#left -= skipped;
         at += skipped;
       }
-      // What ends here with the piece is looked at with the next one, or by `finish`: only a record is complete at once.
+      // Complete a record as soon as its last byte is consumed. Any other state at the end of a chunk is
+      // handled by the next chunk or by `finish`.
       if (this.#skip === 0 && this.#next === NOTHING) {
         this.#endRecord();
         return at;
@@ -222,7 +238,7 @@ export class RecordWalk {
     }
   }
 
-  /** One more byte of a number; true when it is the last. */
+  /** Consumes one byte of a varint. Returns true if it was the last byte. */
   #digit(byte: number): boolean {
     if (this.#digits === 0) {
       this.#negative = (byte & 1) === 1;
@@ -244,7 +260,7 @@ export class RecordWalk {
     return false;
   }
 
-  /** The number that the next field consists of, or begins with. */
+  /** Handles the decoded varint of the current field. */
   #field(value: number): void {
     switch (this.#next) {
       case SIZE:
@@ -257,7 +273,8 @@ export class RecordWalk {
         this.#next = ATTRIBUTES;
         return;
       case TIMESTAMP:
-        // Beyond 2^53 it is not exact, and refused for that: a sum must not bring it back.
+        // A delta beyond 2^53 is inexact and must be rejected, so do not let the sum bring it back into
+        // range.
         this.#timestamp = Number.isSafeInteger(value) ? this.#baseTimestamp + value : value;
         this.#next = OFFSET;
         return;
@@ -276,7 +293,7 @@ export class RecordWalk {
         this.#next = HEADER_COUNT;
         return;
       case HEADER_COUNT:
-        // A header takes 2 bytes at least.
+        // A header takes at least 2 bytes.
         if (value < 0 || value * 2 > this.#left)
           throw this.#error(`it has ${value} headers in ${this.#left} bytes`);
         if (value > MAX_RECORD_HEADERS)

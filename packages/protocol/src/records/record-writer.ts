@@ -1,15 +1,15 @@
-// Building a record batch: records are appended one by one in their final layout, then the batch is finished by compressing
-// them (if asked) and putting the header in front.
+// Builds a record batch. Records are appended in their final layout. `build` then compresses them, if
+// requested, and writes the header.
 //
-//   record:  varint   size of all that follows
-//            int8     attributes, none defined
+//   record:  varint   size of the rest of the record
+//            int8     attributes (unused)
 //            varlong  timestamp - base timestamp
 //            varint   offset - base offset
 //            varint   key size, -1 for null;    key
 //            varint   value size, -1 for null;  value
-//            varint   number of headers;  each: varint key size, key (UTF-8), varint value size (-1 for null), value
+//            varint   header count;  each: varint key size, UTF-8 key, varint value size (-1 for null), value
 //
-// The buffer begins with room for the header, so an uncompressed batch is finished where it was built.
+// The buffer reserves space for the header, so an uncompressed batch is completed in place.
 
 import type { CodecName } from '../compression/codec.ts';
 import { codecId } from '../compression/codec.ts';
@@ -32,40 +32,40 @@ import { varintSize, varlongSize, writeVarint, writeVarlong } from './varint.ts'
 
 export type { RecordHeader } from './record-fields.ts';
 
-/** One record to be written. */
+/** A record to write. */
 export interface NewRecord {
-  /** ms since 1970; -1, the default, for none. */
+  /** Milliseconds since the Unix epoch. Defaults to -1, which means no timestamp. */
   readonly timestamp?: number;
   readonly key?: Uint8Array | null;
   readonly value?: Uint8Array | null;
   readonly headers?: readonly RecordHeader[];
-  /** The offset behind that of the record before, unless said otherwise (compaction leaves gaps). */
+  /** Defaults to the previous offset plus 1. Compaction sets it to leave gaps. */
   readonly offset?: number;
 }
 
 export interface BatchOptions {
-  /** Default 0, as producers send it. */
+  /** Defaults to 0, which is what producers send. */
   readonly baseOffset?: number;
-  /** Default: the offset of the last record. Compaction keeps that of the original batch. */
+  /** Defaults to the offset of the last record. Compaction keeps the value of the original batch. */
   readonly lastOffset?: number;
-  /** Default -1. */
+  /** Defaults to -1. */
   readonly leaderEpoch?: number;
-  /** Default `none`. */
+  /** Defaults to `none`. */
   readonly codec?: CodecName;
-  /** Of the codec; default: the codec's own. */
+  /** The compression level. Each codec has its own default. */
   readonly level?: number;
-  /** Default -1 each: not idempotent. */
+  /** The producer ID, epoch and base sequence each default to -1 (not idempotent). */
   readonly producerId?: number;
   readonly producerEpoch?: number;
   readonly baseSequence?: number;
-  /** Default false. */
+  /** Defaults to false. */
   readonly transactional?: boolean;
   readonly control?: boolean;
-  /** The timestamp of every record with timestamp type LogAppendTime. Default: CreateTime. */
+  /** If set, the batch uses LogAppendTime with this timestamp. Otherwise it uses CreateTime. */
   readonly logAppendTime?: number;
-  /** Default: that of the records. What an empty batch says, since compaction keeps it. */
+  /** Defaults to the highest record timestamp. Compaction sets it to preserve the value in an empty batch. */
   readonly maxTimestamp?: number;
-  /** When compaction may drop tombstones and markers (KIP-534). Default: not set. */
+  /** The time after which compaction may drop tombstones and markers (KIP-534). Not set by default. */
   readonly deleteHorizon?: number;
 }
 
@@ -73,7 +73,7 @@ const INITIAL_CAPACITY = 512;
 const NO_HEADERS: readonly RecordHeader[] = [];
 const MAX_INT32 = 2 ** 31 - 1;
 
-/** A batch under construction. Append records, look at `sizeInBytes` to know when to stop, then call `build` once. */
+/** Builds one batch. Append records until `sizeInBytes` is large enough, then call `build` once. */
 export class BatchBuilder {
   readonly #options: BatchOptions;
   readonly #baseOffset: number;
@@ -85,7 +85,7 @@ export class BatchBuilder {
   #maxTimestamp = NO_TIMESTAMP;
   #built = false;
 
-  /** `capacity`: bytes to begin with, when the caller can guess the size. The buffer grows as needed. */
+  /** @param capacity the initial buffer size in bytes. The buffer grows as needed. */
   constructor(options: BatchOptions = {}, capacity = INITIAL_CAPACITY) {
     this.#options = options;
     this.#baseOffset = options.baseOffset ?? 0;
@@ -94,7 +94,7 @@ export class BatchBuilder {
     this.#bytes = new Uint8Array(Math.max(capacity, RECORD_BATCH_OVERHEAD));
   }
 
-  /** Size of the batch so far, header included, before compression. */
+  /** The current uncompressed size, including the header. */
   get sizeInBytes(): number {
     return this.#end;
   }
@@ -104,8 +104,10 @@ export class BatchBuilder {
   }
 
   /**
-   * Adds a record; the bytes are copied. Its offset is the one behind the last, or `offset`, which must be beyond the last.
-   * @throws RangeError for an offset or timestamp that the format cannot carry
+   * Appends a copy of a record. `offset` defaults to the next offset and must be higher than the previous
+   * one.
+   *
+   * @throws RangeError if the format cannot represent the offset or timestamp
    */
   append(
     timestamp: number,
@@ -145,14 +147,18 @@ export class BatchBuilder {
     this.#count++;
   }
 
-  /** The finished batch. @throws CompressionError when this build has no such codec */
+  /**
+   * Returns the finished batch.
+   *
+   * @throws CompressionError if this build does not include the codec
+   */
   build(): Uint8Array {
     const codec = this.#finish();
     if (codec === 'none') return this.#withHeader(codec, this.#bytes, this.#end);
     return this.#compressed(codec, compress(codec, this.#records(), this.#options.level));
   }
 
-  /** `build` with the compression off the event loop. */
+  /** Like `build`, but compresses off the event loop. */
   async buildAsync(): Promise<Uint8Array> {
     const codec = this.#finish();
     if (codec === 'none') return this.#withHeader(codec, this.#bytes, this.#end);
@@ -162,7 +168,7 @@ export class BatchBuilder {
   #finish(): CodecName {
     if (this.#built) throw new Error('the batch has been built already');
     this.#built = true;
-    // Without records there is nothing to compress, and readers expect nothing.
+    // Readers expect an empty batch to have no compressed data.
     return this.#count === 0 ? 'none' : (this.#options.codec ?? 'none');
   }
 
@@ -191,7 +197,7 @@ export class BatchBuilder {
       baseSequence: options.baseSequence ?? NO_SEQUENCE,
       recordCount: this.#count,
     });
-    // What is kept must not hold much more memory than it needs.
+    // Copy the batch if a view would retain too much unused memory.
     const waste = bytes.length - sizeInBytes;
     return waste > sizeInBytes / 4 ? bytes.slice(0, sizeInBytes) : bytes.subarray(0, sizeInBytes);
   }
@@ -205,7 +211,11 @@ export class BatchBuilder {
   }
 }
 
-/** A batch of all `records`. @throws RangeError, CompressionError as `BatchBuilder` does */
+/**
+ * Builds a batch from `records`.
+ *
+ * @throws RangeError or CompressionError, as `BatchBuilder` does
+ */
 export function buildBatch(options: BatchOptions & { readonly records: readonly NewRecord[] }): Uint8Array {
   const builder = new BatchBuilder(options);
   for (const {

@@ -1,8 +1,8 @@
-// UTF-8 without an allocation per string, for the keys of record headers.
+// UTF-8 encoding of header keys, without an allocation per string.
 
 const encoder = new TextEncoder();
 
-/** How many bytes `text` takes as UTF-8; a lone surrogate counts as U+FFFD, which is how it is written. */
+/** Returns the UTF-8 length of `text`. A lone surrogate counts as U+FFFD, which is how it is encoded. */
 export function utf8Size(text: string): number {
   let size = text.length;
   for (let index = 0; index < text.length; index++) {
@@ -21,7 +21,7 @@ function isSurrogatePair(text: string, index: number, unit: number): boolean {
   return unit >= 0xd800 && unit < 0xdc00 && (text.charCodeAt(index + 1) & 0xfc00) === 0xdc00;
 }
 
-/** Writes `text`; returns the position behind it. There must be room for `utf8Size(text)` bytes. */
+/** Writes `text` and returns the end position. The buffer must have space for `utf8Size(text)` bytes. */
 export function writeUtf8(bytes: Uint8Array, at: number, text: string): number {
   return at + encoder.encodeInto(text, bytes.subarray(at)).written;
 }

@@ -1,12 +1,11 @@
-// Variable-length integers: the encodings that the format prescribes, and the sizes that the builder relies on.
-// Reading is tested through the record reader, which is the only one to read them.
+// Tests varint encodings and sizes. Decoding is tested through the record reader.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { varintSize, varlongSize, writeVarint, writeVarlong } from './varint.ts';
 
-/** By the definition, with bigint. */
+/** The reference encoding, computed with bigint. */
 function reference(value: number): number[] {
   let zigzag = value < 0 ? -BigInt(value) * 2n - 1n : BigInt(value) * 2n;
   const bytes: number[] = [];

@@ -1,11 +1,11 @@
-// The variable-length integers of records: zigzag (0, -1, 1, -2 ... become 0, 1, 2, 3 ...), then 7 bits a byte, lowest first,
-// the top bit set on all but the last.
+// The variable-length integers in records. A value is zigzag-encoded (0, -1, 1, -2 become 0, 1, 2, 3) and
+// then written in groups of 7 bits, lowest first. All bytes except the last have the top bit set.
 //
-// `varint` fields are int32 (at most 5 bytes), `varlong` fields int64 (at most 10 bytes), of which only safe integers are
-// written and read. Beyond 32 bits the arithmetic is on doubles: the sign bit is kept apart, since the zigzag value
-// of a safe integer need not be one.
+// A varint is an int32 of up to 5 bytes. A varlong is an int64 of up to 10 bytes, limited here to safe
+// integers. Above 32 bits, we compute with doubles and handle the sign separately, because the zigzag form of
+// a safe integer may not be safe.
 
-/** Longest encoding of a varint, in bytes. */
+/** The maximum encoded size of a varint, in bytes. */
 export const MAX_VARINT_SIZE = 5;
 
 const LOWEST_SHORT = -(2 ** 30);
@@ -27,7 +27,7 @@ export function varlongSize(value: number): number {
   return size;
 }
 
-/** Writes an int32; returns the position behind it. */
+/** Writes an int32 and returns the end position. */
 export function writeVarint(bytes: Uint8Array, at: number, value: number): number {
   let zigzag = ((value << 1) ^ (value >> 31)) >>> 0;
   while (zigzag >= 0x80) {
@@ -38,7 +38,7 @@ export function writeVarint(bytes: Uint8Array, at: number, value: number): numbe
   return at;
 }
 
-/** Writes a safe integer; returns the position behind it. */
+/** Writes a safe integer and returns the end position. */
 export function writeVarlong(bytes: Uint8Array, at: number, value: number): number {
   if (value >= LOWEST_SHORT && value <= HIGHEST_SHORT) return writeVarint(bytes, at, value);
   const magnitude = value < 0 ? -value - 1 : value;

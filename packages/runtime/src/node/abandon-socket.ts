@@ -1,9 +1,9 @@
-// A socket that is still connecting and that nobody waits for any more: without help the system goes on trying for minutes, and the
-// process with it.
+// Aborts a pending connection attempt. Otherwise the operating system keeps retrying for minutes, which keeps
+// the process alive.
 
 import type net from 'node:net';
 
-/** Destroys the socket when `signal` is aborted, until the returned function is called or the socket has failed. */
+/** Destroys the socket if `signal` is aborted before the socket closes or the returned function is called. */
 export function abandonWith(socket: net.Socket, signal: AbortSignal | undefined): () => void {
   if (signal === undefined) {
     return () => {};

@@ -1,8 +1,8 @@
-// Asks a server that may be silent, busy or restarting: each attempt has its time, and what may be repeated is, a few times.
+// Retries object storage requests, with a timeout for each attempt.
 //
-//   attempt --no answer in time, UNAVAILABLE--> pause of 0 to 100 ms --> attempt --> 0 to 200 ms --> attempt ... the last failure
+//   attempt --timeout or UNAVAILABLE--> wait 0-100 ms --> attempt --> wait 0-200 ms --> ... --> last error
 //
-// The pauses are drawn, so that all who failed together do not come back together.
+// The backoff has full jitter, so that requests that failed together do not retry together.
 
 import type { Clock } from '../clock.ts';
 import { ObjectStoreError } from '../object-store.ts';
@@ -13,17 +13,19 @@ const FIRST_PAUSE_MS = 100;
 export interface AttemptLimits {
   readonly clock: Clock;
   readonly random: Random;
-  /** What did not work, for the error: `Cannot read a`. */
+  /** The prefix of the error message, for example `Cannot read a`. */
   readonly action: string;
-  /** 1: what was asked for must not be asked for twice. */
+  /** The maximum number of attempts. Use 1 for a request that must not be repeated. */
   readonly attempts: number;
-  /** For each attempt. */
+  /** The timeout of each attempt. */
   readonly timeLimitMs: number;
 }
 
 /**
- * @param work one attempt; ends soon after the signal was aborted, though nobody waits for it then
- * @throws ObjectStoreError (rejects): that of the last attempt
+ * Runs `work` until it succeeds, fails with a permanent error or runs out of attempts.
+ *
+ * @param work performs one attempt. It should stop soon after the signal is aborted, but is not awaited then.
+ * @throws ObjectStoreError from the last attempt
  */
 export async function attempt<T>(
   limits: AttemptLimits,

@@ -11,7 +11,7 @@ let server: net.Server;
 let reads: DirectReads;
 let connections = 0;
 let asked: string[] = [];
-/** What the server writes for each request, piece by piece. */
+/** The chunks that the server writes in response to each request. */
 let answer: (string | Buffer)[] = [];
 
 beforeEach(async () => {

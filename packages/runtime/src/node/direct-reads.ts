@@ -1,10 +1,13 @@
-// GETs whose answers go straight to where their bytes belong. node:http hands them out in pieces of memory that it allocates for each: to collect those cost a
-// consumer of old records more than everything else together.
+// A minimal HTTP client that reads ranged GET responses directly into the buffer of the caller. node:http
+// allocates a buffer for each chunk, and garbage-collecting those was the largest cost of consuming old
+// records.
 //
-//   idle --GET--> head, in memory of the network --> body, in the memory of the caller --> idle
-//                  \--anything but a part of known length, or no answer--> closed: undefined. Whoever asked asks by node:http, which knows all of HTTP
+//   idle --GET--> headers (network buffer) --> body (caller's buffer) --> idle
+//                  \--no response, or not a 206 of known length--> close and return undefined
 //
-// Must stay true: nothing is written to the caller's memory any more once he has an answer, or has given up.
+// On undefined, the caller repeats the request with node:http, which supports all of HTTP.
+//
+// Invariants: the buffer of the caller is never written to after the request has completed or been aborted.
 import type { Address, Connection, ConnectionHandler, Dialer } from '../network.ts';
 
 const MAX_CONNECTIONS = 64;
@@ -26,9 +29,11 @@ export class DirectReads {
   }
 
   /**
-   * @param head the request, up to the empty line
-   * @param into has room for all that is asked for
-   * @returns what came, in `into`; undefined when it was no plain success
+   * Sends a ranged GET request.
+   *
+   * @param head the request line and headers, without the final empty line
+   * @param into the destination, large enough for the requested range
+   * @returns the body as a view of `into`, or undefined if the caller must fall back to node:http
    */
   async get(head: string, into: Uint8Array, signal: AbortSignal): Promise<Uint8Array | undefined> {
     const idle = this.#connections.find(({ isIdle }) => isIdle);
@@ -92,7 +97,7 @@ class ReadingConnection implements ConnectionHandler {
     });
   }
 
-  /** What was asked for is not answered any more. */
+  /** Closes the connection. A pending request resolves to undefined. */
   end(): void {
     this.isOver = true;
     this.#connection.destroy();
@@ -121,16 +126,16 @@ class ReadingConnection implements ConnectionHandler {
 class Answer {
   readonly #into: Uint8Array;
   #head = '';
-  /** Of the body; undefined until the head is there. */
+  /** The length of the body. Undefined until the headers are complete. */
   #length: number | undefined;
-  /** So much of the body is there. */
+  /** The number of body bytes received so far. */
   #received = 0;
 
   constructor(into: Uint8Array) {
     this.#into = into;
   }
 
-  /** For what is missing of the body. */
+  /** The part of the destination that the body has not filled yet. */
   get room(): Uint8Array | undefined {
     return this.#length === undefined ? undefined : this.#into.subarray(this.#received, this.#length);
   }
@@ -139,7 +144,7 @@ class Answer {
     return this.#into.subarray(0, this.#length);
   }
 
-  /** The server closes the connection behind it. */
+  /** Whether the server closes the connection after this response. */
   get isLast(): boolean {
     return IS_LAST.test(this.#head);
   }
@@ -158,7 +163,7 @@ class Answer {
       body = bytes.subarray(end + 4 - before);
     }
     if (this.#length > this.#into.length || this.#received + body.length > this.#length) return 'unreadable';
-    // What had room of its own is there already.
+    // Bytes that were read directly into the destination need no copy.
     if (body.buffer !== this.#into.buffer) this.#into.set(body, this.#received);
     this.#received += body.length;
     return this.#received < this.#length ? 'more' : 'whole';

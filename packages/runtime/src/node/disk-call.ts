@@ -1,19 +1,18 @@
-// One call into the operating system's file functions: made again when it was merely interrupted, or when too many files are open
-// (which is over as soon as somebody closes one, and no reason to distrust the disk), and turned into a DiskError that says what was tried
-// on which path when it failed.
+// Wraps a node:fs call. Converts failures into a DiskError that names the operation and the path. Retries
+// interrupted calls, and calls that ran out of file descriptors, because neither indicates a disk failure.
 //
-// The callback functions of node:fs are used rather than fs.promises: one promise a call instead of several, and raw
+// We use the callback API instead of fs.promises. It needs only one promise per call, and it uses raw
 // descriptors instead of FileHandles, which the garbage collector may close.
 
 import { DiskError, type DiskErrorCode } from '../disk.ts';
 
-/** The shape of a callback function of node:fs with its arguments bound. */
+/** A callback-style node:fs function with its arguments bound. */
 type Call<T> = (done: (error: NodeJS.ErrnoException | null, result: T) => void) => void;
 
-/** While too many files are open. */
+/** The retry interval after EMFILE or ENFILE. */
 const FILES_RETRY_MS = 20;
 
-/** Runs one call; `action` completes the sentence "Cannot ...". */
+/** Runs one node:fs call. `action` completes the error message "Cannot ...". */
 export function diskCall<T>(path: string, action: string, call: Call<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const attempt = (): void => {
@@ -32,13 +31,13 @@ export function diskCall<T>(path: string, action: string, call: Call<T>): Promis
     try {
       attempt();
     } catch (error) {
-      // node:fs throws at once for arguments that it does not like, such as a path with a NUL in it.
+      // node:fs throws synchronously for invalid arguments, such as a path that contains NUL.
       reject(diskError(path, action, error));
     }
   });
 }
 
-/** Turns a failure of node:fs into a DiskError, once. */
+/** Wraps a node:fs error in a DiskError, unless it already is one. */
 export function diskError(path: string, action: string, cause: unknown): DiskError {
   if (cause instanceof DiskError) {
     return cause;
@@ -48,13 +47,13 @@ export function diskError(path: string, action: string, cause: unknown): DiskErr
   return new DiskError(diskErrorCode(errno), path, `Cannot ${action} ${path}: ${reason}`, { cause });
 }
 
-/** The name of the system error, such as `ENOSPC`, if that is what it was. */
+/** Returns the system error code, such as `ENOSPC`, or undefined if the error has none. */
 export function errnoOf(error: unknown): string | undefined {
   const code = error instanceof Error ? (error as NodeJS.ErrnoException).code : undefined;
   return typeof code === 'string' ? code : undefined;
 }
 
-/** What a caller of the Disk interface needs to tell apart. */
+/** Maps a system error code to a DiskErrorCode. */
 export function diskErrorCode(errno: string | undefined): DiskErrorCode {
   switch (errno) {
     case 'ENOENT':
@@ -64,11 +63,11 @@ export function diskErrorCode(errno: string | undefined): DiskErrorCode {
     case 'EFBIG':
       return 'NO_SPACE';
     case 'EIO':
-    case 'EROFS': // What Linux remounts a file system to when its device fails.
+    case 'EROFS': // Linux remounts a file system read-only when its device fails.
     case 'ENXIO':
     case 'ENODEV':
     case 'ESTALE':
-    case 'EUCLEAN': // "Structure needs cleaning": ext4 and XFS name corrupt metadata so.
+    case 'EUCLEAN': // "Structure needs cleaning": ext4 and XFS report corrupt metadata with this code.
       return 'IO';
     case 'EACCES':
     case 'EPERM':

@@ -40,7 +40,11 @@ export type LoadJks = () => Promise<{
 const JKS_MAGIC = 0xfeedfeed;
 const PEM_CERTIFICATE = '-----BEGIN CERTIFICATE-----';
 
-/** The key and its certificates, as options of `node:tls`. @throws CertificateError (rejects) */
+/**
+ * Loads the private key and its certificates as `node:tls` options.
+ *
+ * @throws CertificateError
+ */
 export async function loadKeystore(
   store: Keystore,
   file: Uint8Array | undefined,
@@ -71,7 +75,10 @@ export async function loadKeystore(
   return { key, cert, ...(passphrase === undefined ? {} : { passphrase }) };
 }
 
-/** The trusted certificates as PEM. Undefined if there is no truststore, so the system's CAs apply. */
+/**
+ * Returns the trusted certificates as PEM. Returns undefined if there is no truststore, so the system's CAs
+ * apply.
+ */
 export async function loadTruststore(
   store: Truststore,
   file: Uint8Array | undefined,
@@ -152,7 +159,7 @@ function readPkcs12(store: StoreSettings, file: Uint8Array) {
   return { key: parsed.privateKey ?? undefined, chain, others };
 }
 
-/** The entries of a store that Java wrote, as PEM. */
+/** Returns the entries of a Java keystore as PEM. */
 async function readJavaStore(store: StoreSettings, file: Uint8Array, loadJks: LoadJks, keyPassword?: string) {
   const { default: jks } = await loadJks();
   try {
@@ -164,7 +171,7 @@ async function readJavaStore(store: StoreSettings, file: Uint8Array, loadJks: Lo
   }
 }
 
-/** Explains an error of OpenSSL about a store. */
+/** Converts an OpenSSL error about a store into an actionable CertificateError. */
 export function unusable(store: StoreSettings, error: unknown): CertificateError {
   const { code, message } = error as NodeJS.ErrnoException;
   if (code !== 'ERR_CRYPTO_UNSUPPORTED_OPERATION')

@@ -1,17 +1,19 @@
-// The real Clock: the operating system's time and Node's timers.
+// Implements Clock with the system time and Node.js timers.
 //
-// Must stay true: timers are unreferenced, so that a process with nothing left but timers ends, unless they are asked to hold it; `defer`
-// runs after the poll phase that is going on, so that all sockets which were readable have been read before a group of appends is closed.
+// Invariants:
+// - Timers are unref'd unless `keepAlive` is set, so pending timers do not prevent the process from exiting.
+// - `defer` runs after the current poll phase, so all readable sockets are read before a group of appends is
+//   closed.
 
 import type { Clock, Timer } from '../clock.ts';
 
-/** setTimeout counts in a signed 32-bit integer and fires at once above it; longer waits are cut into pieces. */
+/** setTimeout fires immediately for delays above the signed 32-bit range, so longer delays are split. */
 const LONGEST_TIMEOUT_MS = 0x7fffffff;
 
 export interface NodeClockOptions {
   /**
-   * The process goes on while a timer waits. For a client: between two tries to reach a broker there is nothing but a timer, and a
-   * program that awaits the answer must not end there. Default false.
+   * Whether pending timers keep the process alive. Clients need this, because only a timer is pending during
+   * a reconnect backoff. Defaults to false.
    */
   readonly holdsProcess?: boolean;
 }

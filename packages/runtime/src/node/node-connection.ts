@@ -1,6 +1,8 @@
-// A Connection over a socket of Node's, plain or TLS.
+// Implements Connection over a plain or TLS socket.
 //
-// Must stay true: `closed` comes exactly once, last; nothing is handed to the handler after `end` or `destroy` but `closed`.
+// Invariants:
+// - `closed` is called exactly once, as the last callback.
+// - After `end` or `destroy`, the handler receives only `closed`.
 
 import type net from 'node:net';
 
@@ -9,12 +11,12 @@ import { PiecewiseWrites } from './piecewise-writes.ts';
 
 interface SocketInside {
   readonly encrypted?: boolean;
-  /** What it was given, and what of that the system has not taken. */
+  /** The bytes passed to the handle, and how many of those the kernel has not accepted yet. */
   readonly _handle?: { readonly bytesWritten?: number; readonly writeQueueSize?: number } | null;
 }
 
 export class NodeConnection implements Connection {
-  /** Undefined until the connection is open and `accept` or `open` has answered. */
+  /** Undefined until the connection is open and `accept` or `open` has returned. */
   handler: ConnectionHandler | undefined;
   secured: SecuredPeer | undefined;
   #socket!: net.Socket;
@@ -23,7 +25,7 @@ export class NodeConnection implements Connection {
   #error: Error | undefined;
   #ended = false;
   #written = 0;
-  /** Through TLS. */
+  /** Set only for TLS sockets. */
   #pieces: PiecewiseWrites | undefined;
 
   attach(socket: net.Socket): void {
@@ -32,7 +34,7 @@ export class NodeConnection implements Connection {
       this.#pieces = new PiecewiseWrites(socket);
       socket.on('data', (bytes: Uint8Array) => this.received(bytes));
     }
-    // Asked now: once the connection is over they cannot be told any more.
+    // Read the addresses now, because they are unavailable after the socket closes.
     this.#remote = { host: plainHost(socket.remoteAddress), port: socket.remotePort ?? 0 };
     this.#local = { host: plainHost(socket.localAddress), port: socket.localPort ?? 0 };
     socket.on('drain', () => this.handler?.drain());
@@ -42,10 +44,10 @@ export class NodeConnection implements Connection {
     socket.on('close', () => this.handler?.closed(this.#error));
   }
 
-  /** @param shared what is read into unless the handler has room of its own */
+  /** @param shared the read buffer to use unless the handler supplies one */
   onread(shared: Uint8Array): net.OnReadOpts {
     return {
-      // Node asks before the first read and after every one.
+      // Node calls this before the first read and after each read.
       buffer: () => (this.#holdsBack ? shared : (this.handler?.room?.() ?? shared)),
       callback: (count, filled) => {
         const bytes = filled.subarray(0, count);
@@ -56,7 +58,11 @@ export class NodeConnection implements Connection {
     };
   }
 
-  /** TLS decrypts all that it has read, whoever pauses meanwhile. The rest waits in the socket's own queue, in front of its end, and comes as `data`. */
+  /**
+   * Whether received data must be queued. TLS decrypts everything it has read, even if the socket is paused
+   * in the meantime. That data goes into the read queue of the socket, which emits it as `data` events before
+   * `end`.
+   */
   get #holdsBack(): boolean {
     return this.#pieces !== undefined && (this.#socket.isPaused() || this.#socket.readableLength > 0);
   }
@@ -79,8 +85,8 @@ export class NodeConnection implements Connection {
     if (this.#pieces !== undefined) return this.#pieces.unsent;
     const { writableLength } = this.#socket;
     if (writableLength === 0) return 0;
-    // Node counts a write as unsent until all of it has left. The handle of a plain socket knows how much of it the system has taken; it is not documented,
-    // and slow to ask.
+    // Node counts a write as unsent until all of it has been sent. The handle of a plain socket knows how
+    // much the kernel has accepted, but it is undocumented and slow to query.
     const { _handle: handle } = this.#socket as unknown as SocketInside;
     const taken = handle?.bytesWritten;
     const waiting = handle?.writeQueueSize;
@@ -94,13 +100,13 @@ export class NodeConnection implements Connection {
       return socket.writable;
     }
     if (this.#pieces !== undefined) return this.#pieces.write(buffers, sent);
-    // Node calls back when the buffer has left, and also when it never will: the connection broke.
+    // Node invokes the callback both when the buffer has been sent and when the connection fails.
     for (const buffer of buffers) this.#written += buffer.length;
     const last = buffers.length - 1;
     if (last === 0) {
       return socket.write(buffers[0]!, sent);
     }
-    // Corked writes leave together, in one writev.
+    // Corked writes are sent in a single writev call.
     let room = true;
     socket.cork();
     for (let i = 0; i < last; i++) {
@@ -123,8 +129,8 @@ export class NodeConnection implements Connection {
 
   end(): void {
     this.#ended = true;
-    // What still arrives is read and dropped: bytes that lie unread when a socket is closed make the system send a reset, which can
-    // overtake what was written last.
+    // Read and discard any further data. Closing a socket with unread bytes sends a TCP reset, which can
+    // overtake our last write.
     this.#socket.resume();
     if (this.#pieces === undefined) this.#socket.destroySoon();
     else this.#pieces.end();
@@ -136,7 +142,7 @@ export class NodeConnection implements Connection {
   }
 }
 
-/** IPv4 addresses that reached us over an IPv6 socket, as IPv4. */
+/** Converts an IPv4-mapped IPv6 address to IPv4. */
 function plainHost(address: string | undefined): string {
   return address?.replace(/^::ffff:(?=\d+\.)/, '') ?? '';
 }

@@ -1,7 +1,9 @@
-// The real Disk: the file system through node:fs.
+// Implements Disk with node:fs.
 //
-// Must stay true: every failure is a DiskError; a folder's sync is done where the platform has it (Windows has no way to
-// sync a folder; NTFS journals its entries).
+// Invariants:
+// - Every failure is a DiskError.
+// - Directories are synced on every platform that supports it. Windows does not, but NTFS journals directory
+//   entries.
 
 import fs from 'node:fs';
 
@@ -98,7 +100,7 @@ export class NodeDisk implements Disk {
 
   async space(path: string): Promise<{ free: number; total: number }> {
     const stats = await diskCall<fs.StatsFs>(path, 'tell the space of', (done) => fs.statfs(path, done));
-    // `bavail` leaves out what is kept for the superuser: it is what writes can count on.
+    // `bavail` excludes the blocks reserved for the superuser.
     return { free: stats.bavail * stats.bsize, total: stats.blocks * stats.bsize };
   }
 

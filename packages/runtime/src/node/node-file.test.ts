@@ -1,4 +1,4 @@
-// What the conformance suite cannot see: system calls that do less than they were asked to.
+// Covers what the conformance suite cannot trigger: short and interrupted system calls.
 
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
@@ -15,7 +15,7 @@ before(() => {
 });
 after(() => fs.rmSync(folder, { recursive: true, force: true }));
 
-/** A file whose writev is `writev`, and what is in it after `work`. */
+/** Runs `work` on a file that uses `writev`, and returns the resulting content. */
 async function contentAfter(writev: Writev, work: (file: NodeFile) => Promise<void>): Promise<string> {
   const path = join(folder, 'file');
   const file = new NodeFile(path, fs.openSync(path, 'w+'), 'write', writev);
@@ -27,7 +27,7 @@ async function contentAfter(writev: Writev, work: (file: NodeFile) => Promise<vo
   return fs.readFileSync(path, 'latin1');
 }
 
-/** Writes at most `limit` bytes a call. */
+/** Returns a writev that writes at most `limit` bytes per call. */
 function shortWrites(limit: number): Writev {
   return (fd, buffers, position, done) => {
     const bytes = Buffer.concat(buffers).subarray(0, limit);

@@ -1,17 +1,18 @@
-// A DiskFile over a file descriptor.
+// Implements DiskFile over a file descriptor.
 //
-// `writeDurably` has two ways, by platform:
+// `writeDurably` depends on the platform:
 //
-//   Linux         a second descriptor of the same file, opened O_DSYNC:  writev               one trip to the thread pool
-//   elsewhere     the same descriptor:                                   writev, then sync    two trips
+//   Linux         writev on a second descriptor, opened with O_DSYNC     one thread pool job
+//   elsewhere     writev, then fdatasync, on the same descriptor         two thread pool jobs
 //
-// On Linux a large one goes in up to MAX_PARTS parts side by side, each durable by itself.
+// On Linux, a large write is split into up to MAX_PARTS concurrent parts, each of which is durable
+// independently.
 //
-// On macOS O_DSYNC leaves the bytes in the drive's cache, where fs.fdatasync (F_FULLFSYNC in libuv) does not; Windows
-// knows no O_DSYNC. docs/decisions/durable-writes.md has the measurements.
+// On macOS, O_DSYNC leaves data in the drive cache, whereas fs.fdatasync (F_FULLFSYNC in libuv) flushes it.
+// Windows has no O_DSYNC. See docs/decisions/durable-writes.md for measurements.
 //
-// Must stay true: a descriptor is closed only when no call uses it any more. Its number is given to the next file that is
-// opened, and a write that is still on its way would land there.
+// Invariants: a descriptor is closed only when no call is using it. Descriptor numbers are reused, so an
+// in-flight write could otherwise go to another file.
 
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
@@ -19,21 +20,21 @@ import fs from 'node:fs';
 import { DiskError, type DiskFile } from '../disk.ts';
 import { diskCall } from './disk-call.ts';
 
-/** POSIX lets a writev take this many buffers (IOV_MAX on Linux and macOS); libuv passes them on as they are. */
+/** IOV_MAX on Linux and macOS: the maximum number of buffers in one writev call. */
 export const MAX_BUFFERS_PER_WRITE = 1024;
 
-/** Linux writes at most 2^31 - 4096 bytes in one call. More than this at a time gains nothing. */
+/** Linux writes at most 2^31 - 4096 bytes per call, and larger writes are no faster. */
 export const MAX_BYTES_PER_WRITE = 1 << 30;
 
-/** A durable write is cut into parts of at least this size, at the borders of its buffers ... */
+/** The minimum size of one part of a durable write. Writes are split only at buffer boundaries. */
 export const MIN_PART_BYTES = 1 << 20;
-/** ... and into no more than this many: Node has four threads for files, and one is left for readers. */
+/** The libuv thread pool has four threads, and we leave one for reads. */
 const MAX_PARTS = 3;
 
-/** How much `allocate` writes at a time. */
+/** The size of each write that `allocate` makes. */
 const ALLOCATION_CHUNK_BYTES = 1 << 20;
 
-/** The writev that a NodeFile uses; a test puts one in its place that writes less than it was asked to. */
+/** The signature of fs.writev. Tests inject an implementation that makes short writes. */
 export type Writev = (
   fd: number,
   buffers: readonly Uint8Array[],
@@ -41,7 +42,7 @@ export type Writev = (
   done: (error: NodeJS.ErrnoException | null, written: number) => void,
 ) => void;
 
-/** How the file was opened: `read` alone, or for reading and writing. */
+/** Whether the file is open read-only or read-write. */
 export type NodeFileAccess = 'read' | 'write';
 
 export class NodeFile implements DiskFile {
@@ -49,7 +50,9 @@ export class NodeFile implements DiskFile {
   readonly #fd: number;
   readonly #access: NodeFileAccess;
   readonly #writev: Writev;
-  /** The O_DSYNC descriptor: opened by the first `writeDurably`, undefined where that cannot be. */
+  /**
+   * The O_DSYNC descriptor, opened by the first `writeDurably`. Resolves to undefined if it is unavailable.
+   */
   #durable: Promise<number | undefined> | undefined;
   #inFlight = 0;
   #idle: (() => void) | undefined;
@@ -96,8 +99,8 @@ export class NodeFile implements DiskFile {
   }
 
   /**
-   * A large write goes to the system in parts, side by side: while one waits for the device, the next is copied into the page cache. All have
-   * ended when this settles, whatever became of each.
+   * Writes a large payload as concurrent parts, so that one part is copied into the page cache while another
+   * waits for the device. Settles only after all parts have finished, even if one fails.
    */
   async #writeInParts(fd: number, buffers: readonly Uint8Array[], position: number): Promise<void> {
     const parts = cutIntoParts(buffers, position);
@@ -128,10 +131,13 @@ export class NodeFile implements DiskFile {
   }
 
   /**
-   * Writes zeros from the present end of the file up to `size`, syncing as it goes: Node has no fallocate, and blocks that have been
-   * written are better than reserved ones, since overwriting them later changes no metadata. Costs as much as writing that many bytes.
-   * Must not run beside a write behind the present end. On a copy-on-write file system (btrfs, ZFS) an overwrite takes new blocks
-   * all the same, and can fail for lack of space. When the disk fills up, the file gets its old size back.
+   * Extends the file to `size` by writing and syncing zeros, so it costs as much as a normal write. Node has
+   * no fallocate. Written blocks are also better than reserved blocks, because overwriting them changes no
+   * metadata.
+   *
+   * Must not run concurrently with a write past the current end of the file. On a copy-on-write file system
+   * (btrfs, ZFS), an overwrite still allocates new blocks and can run out of space. If the disk fills up, the
+   * original file size is restored.
    */
   allocate(size: number): Promise<void> {
     return this.#use('allocate', async () => {
@@ -143,11 +149,11 @@ export class NodeFile implements DiskFile {
       try {
         for (let at = oldSize; at < size; at += zeros.length) {
           await this.#writeAll(this.#fd, [zeros.subarray(0, size - at)], at);
-          // Little by little: whoever writes durably meanwhile waits for the device behind one chunk, not behind all of them.
+          // Sync after each chunk, so that a concurrent durable write waits for at most one chunk.
           await this.#fdatasync();
         }
       } catch (error) {
-        // Give back what was taken; if that fails too, the first failure is the one to report.
+        // Release the space. If that also fails, report the original error.
         await diskCall(this.path, 'truncate', (done) =>
           fs.ftruncate(this.#fd, oldSize, (error) => done(error, undefined)),
         ).catch(() => {});
@@ -160,7 +166,7 @@ export class NodeFile implements DiskFile {
     return this.#use('size', () => this.#fstat());
   }
 
-  /** Waits for the calls that are on their way, then closes. Calling it again is harmless. */
+  /** Waits for in-flight calls, then closes the file. Idempotent. */
   close(): Promise<void> {
     this.#closed ??= this.#close();
     return this.#closed;
@@ -210,8 +216,8 @@ export class NodeFile implements DiskFile {
   }
 
   /**
-   * Opens the file once more through /proc, which finds the very file that `#fd` is, renamed or not. Where there is no /proc, the way
-   * of two calls serves.
+   * Reopens the file through /proc, which finds the file of `#fd` even after a rename. Without /proc,
+   * `writeDurably` falls back to writev and fdatasync.
    */
   async #openDurable(): Promise<number | undefined> {
     if (process.platform !== 'linux' || this.#access === 'read') {
@@ -243,13 +249,12 @@ export class NodeFile implements DiskFile {
   }
 }
 
-/** A part of a write. */
 interface Part {
   readonly buffers: readonly Uint8Array[];
   readonly position: number;
 }
 
-/** Consecutive parts of about the same size; one part when there is little to write. */
+/** Splits a write into consecutive parts of similar size. A small write remains one part. */
 export function cutIntoParts(buffers: readonly Uint8Array[], position: number): Part[] {
   let total = 0;
   for (const buffer of buffers) {
@@ -277,7 +282,10 @@ export function cutIntoParts(buffers: readonly Uint8Array[], position: number): 
   return parts;
 }
 
-/** What one writev is given: from byte `offset` of buffer `index` on, as far as the limits let it go. */
+/**
+ * The arguments of one writev call. It starts at byte `offset` of buffer `index` and stays within the
+ * per-call limits.
+ */
 interface WriteBatch {
   readonly parts: readonly Uint8Array[];
   readonly byteLength: number;
@@ -286,7 +294,7 @@ interface WriteBatch {
 }
 
 function writeBatch(buffers: readonly Uint8Array[], index: number, offset: number): WriteBatch {
-  // The common case: few buffers, taken as they are.
+  // Fast path: all buffers fit into one call.
   if (index === 0 && offset === 0 && buffers.length <= MAX_BUFFERS_PER_WRITE) {
     let total = 0;
     for (const buffer of buffers) {
@@ -313,7 +321,7 @@ function writeBatch(buffers: readonly Uint8Array[], index: number, offset: numbe
   return { parts, byteLength, index, offset };
 }
 
-/** What is left once `written` bytes of `batch` have been written. */
+/** Returns the next batch after `written` bytes of `batch` have been written. */
 function nextBatch(buffers: readonly Uint8Array[], batch: WriteBatch, written: number): WriteBatch {
   let { index, offset } = batch;
   let left = written;

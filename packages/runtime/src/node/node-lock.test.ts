@@ -1,4 +1,4 @@
-// The lock between real processes: one holder, and free again when it is killed.
+// Tests the lock with real processes.
 
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -11,7 +11,7 @@ import { after, before, describe, it } from 'node:test';
 import { DiskError } from '../disk.ts';
 import { NodeDisk } from './node-disk.ts';
 
-/** Takes the lock, says how that went, and holds it until killed. */
+/** A script that tries to acquire the lock, prints the outcome, and holds the lock until it is killed. */
 const HOLDER = `
   const { NodeDisk } = await import(process.argv[1]);
   try {
@@ -57,7 +57,7 @@ describe('the lock between processes', () => {
     const winner = holders[said.indexOf('held')]!.child;
     await assert.rejects(disk.lock(path), (error) => {
       assert.ok(error instanceof DiskError && error.code === 'LOCKED');
-      // The winner may not have written its name yet, but nobody else's can be there.
+      // The winner may not have written the owner file yet, but no other process can be named in it.
       assert.match(error.message, new RegExp(`another process( \\(process ${winner.pid}, .*\\))? holds it`));
       return true;
     });

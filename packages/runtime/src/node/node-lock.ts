@@ -1,19 +1,19 @@
-// One process at a time: a lock that the end of the process releases, however it comes.
+// An inter-process file lock that is released when the process exits for any reason.
 //
-// Node offers no flock, and files that merely exist, or hold a process id, cannot be trusted after a crash: ids are
-// reused, and two processes that start at once may both judge the file stale. What Node does ship is SQLite, whose own
-// locks are the operating system's (fcntl on Linux and macOS, LockFileEx on Windows): taken atomically, bound to the
-// process, gone with it. So the lock file is opened as an SQLite database, a transaction is begun that excludes all others,
-// and nothing is ever written: the file stays empty.
+// Node has no flock. Marker files and PID files are unreliable after a crash, because PIDs are reused and two
+// processes may both consider the file stale. Node does include SQLite, which uses operating system locks
+// (fcntl on Linux and macOS, LockFileEx on Windows). So we open the lock file as an SQLite database and begin
+// an exclusive transaction that never writes.
 //
-//   PATH         the lock itself: empty, never removed (removing it would let two processes lock two files of one name)
-//   PATH.owner   who holds it, for the message to others: a hint, worth nothing by itself
+//   PATH         the lock. Always empty. Never removed, or two processes could lock different files of one
+//                name
+//   PATH.owner   describes the holder. Used only in error messages
 //
-// fcntl locks fall when the process closes any descriptor of the file. SQLite takes care of its own; must stay true: nothing
-// else in this process opens PATH.
+// Kafka also locks the entire `.lock` file in its log directory with fcntl, so Kafka and Moldau exclude each
+// other on the same path.
 //
-// Kafka locks `.lock` in its log folder through fcntl too, over the whole file, so that at the same path the two programs
-// exclude each other.
+// Invariants: nothing else in this process opens PATH. Closing any descriptor of a file releases the fcntl
+// locks of the process on that file.
 
 import fs from 'node:fs';
 import type { DatabaseSync } from 'node:sqlite';
@@ -21,20 +21,21 @@ import type { DatabaseSync } from 'node:sqlite';
 import { DiskError, type DiskLock } from '../disk.ts';
 import { diskCall, diskError } from './disk-call.ts';
 
-/** SQLite's primary result code for a lock that another holds. */
+/** The primary result code of SQLite for a lock that is already held. */
 const SQLITE_BUSY = 5;
 
 /**
- * How long to try. Two processes that start at once can each be in the other's way for an instant (SQLite takes a shared lock first); with no
- * patience at all both would give up.
+ * How long to wait for the lock. SQLite takes a shared lock first, so two processes that start together can
+ * briefly block each other. Without a wait, both would fail.
  */
 const PATIENCE_MS = 500;
 
 const PRIMARY_RESULT_CODE = 0xff;
 
 export async function takeNodeLock(path: string, patience = PATIENCE_MS): Promise<DiskLock> {
-  // Made by us, so that a missing folder or permission is reported as what it is and not as SQLite's "unable to open".
-  // Exclusively, so that a file that is there is not opened: closing it would drop a lock that this process holds.
+  // Create the file here, so that a missing directory or permission gives a specific error instead of
+  // SQLite's "unable to open". The `wx` flag avoids opening an existing file, because closing it would
+  // release a lock that this process holds.
   await diskCall(path, 'create the lock file', (done) => {
     fs.writeFile(path, '', { flag: 'wx' }, (error) =>
       done(error?.code === 'EEXIST' ? null : error, undefined),
@@ -44,7 +45,8 @@ export async function takeNodeLock(path: string, patience = PATIENCE_MS): Promis
   let database: DatabaseSync | undefined;
   try {
     database = new DatabaseSync(path);
-    // No journal beside the lock file (SQLite prepares to write page 1 of an empty database).
+    // Keep the journal in memory. SQLite would otherwise create a journal file for page 1 of the empty
+    // database.
     database.exec(`PRAGMA busy_timeout = ${patience}; PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE`);
   } catch (error) {
     database?.close();
@@ -54,18 +56,18 @@ export async function takeNodeLock(path: string, patience = PATIENCE_MS): Promis
 }
 
 /**
- * A lock that others may share and nobody may have alone, on a file that is only read: what keeps a stopped Kafka from being started while its
- * folder is copied.
+ * Acquires a shared lock without writing to the file. This prevents a stopped Kafka from starting while its
+ * log directory is being copied.
  */
 export async function takeSharedNodeLock(path: string): Promise<DiskLock> {
-  // A missing file, or one that may not be read, is reported as that.
+  // Open the file first, so that a missing or unreadable file gives a specific error.
   const fd = await diskCall<number>(path, 'open', (done) => fs.open(path, fs.constants.O_RDONLY, done));
   await diskCall(path, 'close', (done) => fs.close(fd, (error) => done(error ?? null, undefined)));
   const { DatabaseSync } = await import('node:sqlite');
   let database: DatabaseSync | undefined;
   try {
     database = new DatabaseSync(path, { readOnly: true });
-    // The first read of the transaction takes SQLite's shared lock, which the open transaction keeps.
+    // The first read acquires the shared lock of SQLite, which is held while the transaction stays open.
     database.exec(`PRAGMA busy_timeout = ${PATIENCE_MS}; BEGIN; SELECT count(*) FROM sqlite_schema`);
   } catch (error) {
     database?.close();
@@ -93,7 +95,7 @@ class NodeLock implements DiskLock {
     this.#released = true;
     const ownerPath = this.#ownerPath;
     if (ownerPath !== undefined) {
-      // Before the lock goes: afterwards the file may be the next owner's.
+      // Remove the owner file before releasing the lock, because afterwards it may belong to the next holder.
       await diskCall(ownerPath, 'remove', (done) =>
         fs.rm(ownerPath, { force: true }, (error) => done(error, undefined)),
       );
@@ -106,7 +108,7 @@ class NodeLock implements DiskLock {
   }
 }
 
-/** Leaves word of who holds the lock. A full disk must not keep the broker from starting, so a failure is no failure. */
+/** Records which process holds the lock. Errors are ignored, so that a full disk does not prevent startup. */
 async function writeOwner(path: string): Promise<string | undefined> {
   const ownerPath = `${path}.owner`;
   const text = `process ${process.pid}, started ${new Date(performance.timeOrigin).toISOString()}\n`;
@@ -132,7 +134,7 @@ async function lockError(path: string, error: unknown): Promise<DiskError> {
     const text = await diskCall<string>(ownerPath, 'read', (done) => fs.readFile(ownerPath, 'utf8', done));
     owner = `another process (${text.trim()})`;
   } catch {
-    // Not written yet, or unreadable: the lock counts, not the word about it.
+    // The owner file is missing or unreadable. It only adds detail to the message.
   }
   return new DiskError('LOCKED', path, `Cannot lock ${path}: ${owner} holds it`, { cause: error });
 }

@@ -1,18 +1,19 @@
-// The real Network: TCP through node:net.
+// Implements Network with TCP through node:net.
 //
-// Reading. By default Node allocates 64 KB for every read and leaves them to the garbage collector. Its `onread` option reads
-// into a buffer of ours instead; measured here that halves the CPU time to receive and the resident memory
-// (docs/decisions/network-reads.md). `net.connect` takes the option, `net.createServer` does not; but an accepted socket that has not begun
-// to read can give its handle to a new `net.Socket`, which does. The handle is not documented: where it is missing, the
-// connection falls back to plain `data` events.
+// By default, Node allocates 64 KB for each read. We use its `onread` option to read into our own buffer,
+// which halves both receive CPU time and resident memory (docs/decisions/network-reads.md). `net.connect`
+// accepts that option but `net.createServer` does not, so we move the handle of each accepted socket to a new
+// `net.Socket`. The handle is undocumented. If it is missing, the connection falls back to `data` events.
 //
-// Whoever has room for what comes (`ConnectionHandler.room`) gets it put there: large requests are not copied once more.
+// If the handler supplies a buffer (`ConnectionHandler.readBuffer`), data is read directly into it. This
+// saves a copy for large requests.
 //
-// One buffer serves all connections: on POSIX systems libuv waits for readiness, then reads and calls back at once, so
-// that no two reads are under way at the same time. On Windows a read is posted with its buffer and completes later, so there each
-// connection has its own.
+// On POSIX systems, all connections share one read buffer, because libuv reads and calls back synchronously.
+// On Windows, reads complete asynchronously, so each connection has its own buffer.
 //
-// Must stay true: `data` has returned before the buffer is read into again; `closed` comes exactly once, last.
+// Invariants:
+// - `data` returns before its buffer is reused.
+// - `closed` is called exactly once, as the last callback.
 
 import net from 'node:net';
 import type { SecureContext } from 'node:tls';
@@ -34,10 +35,10 @@ import { secure } from './secure-socket.ts';
 const SHARED_READ_BUFFER_BYTES = 256 * 1024;
 const OWN_READ_BUFFER_BYTES = 64 * 1024;
 
-/** Connections that are silent for this long are probed by TCP, so that a peer that vanished is noticed. */
+/** The idle time after which TCP keep-alive probes start, to detect dead peers. */
 const KEEP_ALIVE_MS = 60_000;
 
-/** How many connections the system may hold that were not accepted yet. */
+/** The size of the kernel queue of connections that are not yet accepted. */
 const BACKLOG = 1024;
 
 const SOCKET_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS } as const;
@@ -66,7 +67,7 @@ export class NodeNetwork implements Network {
       server.once('error', reject);
       server.listen({ host: address.host, port: address.port, backlog: BACKLOG }, () => {
         server.off('error', reject);
-        // Failures to accept one connection (such as too many open files) leave the listener in place.
+        // Keep listening when one accept fails, for example with EMFILE.
         server.on('error', () => {});
         resolve(new NodeListener(server));
       });
@@ -108,7 +109,7 @@ export class NodeNetwork implements Network {
   }
 }
 
-/** Gives an accepted, still paused socket's handle to a new socket that reads into `buffer`. */
+/** Moves the handle of an accepted, paused socket to a new socket that reads into `buffer`. */
 function takeOver(accepted: net.Socket, connection: NodeConnection, buffer: Uint8Array): net.Socket {
   const holder = accepted as unknown as { _handle?: object | null };
   const handle = holder._handle;
@@ -134,7 +135,8 @@ class NodeListener implements Listener {
   }
 
   close(): Promise<void> {
-    // The server's own callback would wait for the connections as well. The port is free in the next round of the event loop.
+    // The callback of server.close() would also wait for open connections. The port is free in the next event
+    // loop iteration.
     this.#closed ??= new Promise((resolve) => {
       this.#server.close();
       setImmediate(resolve);

@@ -1,8 +1,9 @@
-// The real Random: the operating system's cryptographic generator. Ids made from it (topic ids, member ids, producer
-// epochs) must not repeat between processes, so nothing weaker will do.
+// Implements Random with the cryptographic generator of the operating system. A weaker generator is not
+// enough, because topic IDs, member IDs and producer epochs must not repeat across processes.
 //
-// A client chooses by numbers (a partition, a broker, how long to wait) and makes ids of bytes: its numbers need not be secret. `NodeClientRandom` takes
-// them from V8's generator, and most clients never load node:crypto, which takes 3 MB of memory.
+// A client uses integers only to pick a partition, a broker or a backoff, so they may be predictable.
+// `NodeClientRandom` takes them from Math.random(). Most clients then never load node:crypto, which uses 3 MB
+// of memory.
 
 import assert from 'node:assert/strict';
 import type * as Crypto from 'node:crypto';
@@ -34,7 +35,7 @@ export class NodeRandom implements Random {
   }
 }
 
-/** Bytes from the operating system's generator; integers that can be guessed. */
+/** Returns cryptographically secure bytes, but predictable integers. */
 export class NodeClientRandom implements Random {
   integer(bound: number): number {
     checkBound(bound);

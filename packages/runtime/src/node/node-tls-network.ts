@@ -1,11 +1,11 @@
-// The client's half of a Network over TLS: node:tls with its own options.
+// Implements Dialer over node:tls.
 //
-// Reading goes into one buffer per connection (see node-network.ts for why not Node's own): what arrives together does not come out of TLS
-// at one moment, so a buffer shared by all connections, as for TCP, could be overwritten.
+// Each connection has its own read buffer (see node-network.ts). TLS does not deliver decrypted data
+// synchronously with the read, so a shared buffer could be overwritten.
 //
-// node:tls is loaded with the first network that is made: it is half of what starting a client without TLS would cost.
+// node:tls is loaded on first use, because it would account for half the startup time of a plaintext client.
 //
-// Must stay true: `connect` resolves only when the peer has been verified (unless `rejectUnauthorized` is false).
+// Invariants: `connect` resolves only after the peer is verified, unless `rejectUnauthorized` is false.
 
 import net from 'node:net';
 import type tls from 'node:tls';
@@ -16,19 +16,19 @@ import { NodeConnection } from './node-connection.ts';
 import { securedPeer } from './secure-socket.ts';
 import { TLS_RECORD_BYTES } from './server-tls-socket.ts';
 
-/** Options of node:tls, but for where to connect to. */
+/** The connection options of node:tls, without the target address. */
 export type NodeTlsOptions = Omit<tls.ConnectionOptions, 'host' | 'port' | 'path' | 'socket' | 'onread'>;
 
-/** Connections that are silent for this long are probed by TCP, so that a peer that vanished is noticed. */
+/** The idle time after which TCP keep-alive probes start, to detect dead peers. */
 const KEEP_ALIVE_MS = 60_000;
 
 export class NodeTlsNetwork implements Dialer {
   readonly #tls = process.getBuiltinModule('node:tls');
   readonly #options: NodeTlsOptions;
-  /** Made once: reading certificates costs more than a connection. */
+  /** Created once, because parsing certificates costs more than opening a connection. */
   readonly #context: tls.SecureContext;
 
-  /** @throws Error when a certificate or key cannot be read */
+  /** @throws Error if a certificate or key cannot be read */
   constructor(options: NodeTlsOptions = {}) {
     this.#options = options;
     this.#context = options.secureContext ?? this.#tls.createSecureContext(options);
@@ -42,7 +42,7 @@ export class NodeTlsNetwork implements Dialer {
     return new Promise((resolve, reject) => {
       const connection = new NodeConnection();
       const socket = this.#tls.connect({
-        // An address is no name that a server could be asked for (RFC 6066).
+        // SNI does not allow IP addresses (RFC 6066).
         ...(net.isIP(host) === 0 ? { servername: host } : {}),
         ...this.#options,
         secureContext: this.#context,

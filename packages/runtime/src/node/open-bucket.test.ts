@@ -11,7 +11,7 @@ import { NodeClock } from './node-clock.ts';
 import { NodeRandom } from './node-random.ts';
 import { type BucketOptions, openBucket } from './open-bucket.ts';
 
-/** The time limit is for a machine with much else to do. */
+/** The long timeout allows for a heavily loaded machine. */
 const runtime = {
   clock: new NodeClock({ holdsProcess: true }),
   random: new NodeRandom(),
@@ -190,7 +190,7 @@ describe('opening a bucket', () => {
         : s3Error(400, 'ExpiredToken');
     write('new');
     await store.list('');
-    // A key that never ends was replaced, and the old one switched off.
+    // A long-lived key was rotated and the old key was disabled.
     server.answer = ({ headers }) =>
       headers.authorization?.includes('=newer/')
         ? { status: 200, body: '<ListBucketResult/>' }

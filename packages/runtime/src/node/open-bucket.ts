@@ -1,13 +1,14 @@
-// `s3://bucket/prefix` becomes an ObjectStore: looked for where it is, made where it is missing and may be made.
+// Opens `s3://bucket/prefix` as an ObjectStore. Discovers the region and creates the bucket if it is missing.
 //
-//   list one object --answered--------> use it
-//                   --other region----> ask there
-//                   --no such bucket--> make it, ask again (unless there has to be one already)
-//                   --anything else---> refuse, and say what is needed
+//   list one object --success---------> use the bucket
+//                   --other region----> retry in that region
+//                   --no such bucket--> create it (unless `mustExist` is set)
+//                   --other error-----> fail with an actionable message
 //
-// Listing, and not HEAD: a HEAD is refused without a word of why, and the right to list is needed anyway.
+// We probe with a list request because a HEAD error has no body that explains it, and we need list permission
+// anyway.
 //
-// Import it only when it is needed (`await import`): Amazon's libraries take a tenth of a second and 15 MB.
+// Import this module lazily (`await import`). The AWS libraries take 100 ms and 15 MB to load.
 
 import { buffer } from 'node:stream/consumers';
 
@@ -17,24 +18,32 @@ import { S3Error } from './s3-error.ts';
 import { type S3Location, S3ObjectStore } from './s3-object-store.ts';
 import { type S3Options, S3Requests } from './s3-requests.ts';
 
-/** Where Amazon answers for a bucket whose region is not known: it says which one it is. */
+/**
+ * The region to try when none is configured. Amazon S3 responds there with the actual region of the bucket.
+ */
 const ANY_REGION = 'us-east-1';
 
-/** With a `/` and a key of ours behind it, it stays below S3's 1,024 bytes. */
+/** Keeps the prefix, a `/` and our longest key below the S3 key limit of 1,024 bytes. */
 const MAX_PREFIX_LENGTH = 100;
 
 export interface BucketOptions extends S3Options {
   /** `s3://name` or `s3://name/prefix`. */
   readonly bucket: string;
-  /** `https://host:port` of a store that is not Amazon's. Default: `AWS_ENDPOINT_URL_S3`, `AWS_ENDPOINT_URL`, the profile's, or Amazon's. */
+  /**
+   * The `https://host:port` of an S3-compatible service. Defaults to `AWS_ENDPOINT_URL_S3`,
+   * `AWS_ENDPOINT_URL`, the AWS profile or Amazon S3, in that order.
+   */
   readonly endpoint?: string | undefined;
-  /** Default: `AWS_REGION`, the profile's, or where the bucket is. */
+  /** Defaults to `AWS_REGION`, the AWS profile or the region that the bucket reports, in that order. */
   readonly region?: string | undefined;
-  /** Somebody has data in it: a missing one is refused, and not made. */
+  /** Fails instead of creating a missing bucket. Set it when the bucket is expected to contain data. */
   readonly isInUse?: boolean;
 }
 
-/** @throws ObjectStoreError (rejects): `REFUSED` says what to do; `UNAVAILABLE` when the store is not reached */
+/**
+ * @throws ObjectStoreError with code `REFUSED` for a configuration error, or `UNAVAILABLE` if object storage
+ *   is unreachable
+ */
 export async function openBucket(options: BucketOptions): Promise<ObjectStore> {
   const configured = await configuredS3();
   const endpoint = options.endpoint ?? configured.endpoint;
@@ -73,17 +82,20 @@ function parseBucket(url: string, endpoint: string | undefined): S3Location & { 
   return { name, bucket, prefix: folder === '' ? '' : `${folder}/` };
 }
 
-/** Other programs take them in front of the name. */
+/** Hides credentials, which some other tools accept before the bucket name. */
 const withoutCredentials = (url: string): string => url.replace(/^(\w+:\/\/)?.*@/s, '$1...@');
 
-/** Amazon wants the bucket in the host's name, where its certificate allows it; others have it in the path. */
+/**
+ * Uses virtual-hosted style for Amazon S3, unless dots in the name would break certificate validation. Uses
+ * path style for other services.
+ */
 function urlOf(bucket: string, endpoint: string | undefined, region: string): URL {
   if (endpoint !== undefined) return new URL(`/${bucket}`, endpoint);
   const host = `s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
   return new URL(bucket.includes('.') ? `https://${host}/${bucket}` : `https://${bucket}.${host}`);
 }
 
-/** Resolves when the bucket is there, or to the other region in which it is. */
+/** Resolves to undefined once the bucket exists, or to its region if that differs from `region`. */
 async function findOrMake(
   requests: S3Requests,
   { name, prefix }: S3Location,
@@ -105,7 +117,7 @@ async function findOrMake(
         'REFUSED',
         `Cannot use ${name}: there is no such bucket, and a new one would not have the data that is looked for. Is the name right?`,
       );
-    // Another process may make it at the same time.
+    // Another process may be creating the bucket concurrently.
     await make(requests, name, region).catch((refusal: unknown) =>
       look().catch(() => {
         throw refusal;

@@ -1,7 +1,7 @@
-// How many files and sockets the system lets this process have open. Node raises the soft limit to the hard one when it starts.
+// Reads the file descriptor limit of this process. Node raises the soft limit to the hard limit at startup.
 import fs from 'node:fs';
 
-/** Undefined: there is none, or the system does not say. */
+/** Returns undefined if the limit is unlimited or unknown. */
 export function openFileLimit(): number | undefined {
   const limit = process.platform === 'linux' ? fromProc() : fromReport();
   return Number.isSafeInteger(limit) && limit > 0 ? limit : undefined;

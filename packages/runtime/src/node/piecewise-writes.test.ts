@@ -5,7 +5,7 @@ import { Writable } from 'node:stream';
 import { test } from 'node:test';
 import { PiecewiseWrites } from './piecewise-writes.ts';
 
-/** Notes how many bytes it is given at a time, and takes them a little later. */
+/** A socket that records the size of each write and completes it asynchronously. */
 function slowSocket() {
   const pieces: number[] = [];
   const taken: Buffer[] = [];

@@ -1,12 +1,14 @@
-// What is written through TLS, piece by piece.
+// Writes to a TLS socket in chunks.
 //
-// Node encrypts all that it is given at once, and only then does the first byte leave: the peer waits, so does everybody else, and all of it lies in memory twice.
-// So the socket is given the next piece when the one before has left.
+// Node encrypts an entire write before it sends the first byte. For a large write, that delays the peer,
+// blocks the event loop and holds the data in memory twice. So we pass the socket one chunk at a time.
 //
-// Must stay true: bytes leave in their order; each `sent` is called once, also where the connection breaks.
+// Invariants:
+// - Bytes are sent in order.
+// - Each `onSent` callback is called exactly once, even if the connection fails.
 import type net from 'node:net';
 
-/** As much as Node hands to the system at a time. */
+/** The amount that Node passes to the operating system at a time. */
 const PIECE_BYTES = 128 * 1024;
 
 interface Waiting {
@@ -18,7 +20,7 @@ export class PiecewiseWrites {
   readonly #socket: net.Socket;
   #waiting: Waiting[] = [];
   #waitingBytes = 0;
-  /** A piece is on its way. */
+  /** Whether a chunk is in flight. */
   #busy = false;
   #ending = false;
 
@@ -30,7 +32,7 @@ export class PiecewiseWrites {
     return this.#waitingBytes + this.#socket.writableLength;
   }
 
-  /** False: wait for the socket to drain. */
+  /** Returns false if the caller should wait for the socket to drain. */
   write(buffers: readonly Uint8Array[], sent: (() => void) | undefined): boolean {
     if (this.#ending) {
       sent?.();
@@ -45,7 +47,7 @@ export class PiecewiseWrites {
     return !this.#socket.writableNeedDrain;
   }
 
-  /** Ends the connection when all has left. */
+  /** Closes the connection after all queued bytes are sent. */
   end(): void {
     this.#ending = true;
     if (!this.#busy) this.#socket.destroySoon();
@@ -60,7 +62,8 @@ export class PiecewiseWrites {
       if (this.#ending) socket.destroySoon();
       return;
     }
-    // Corked writes are encrypted together. Node calls back when they have left, and also when they never will: the connection broke.
+    // Corked writes are encrypted together. Node calls back both when they are sent and when the connection
+    // fails.
     socket.cork();
     for (const { bytes, sent } of piece) socket.write(bytes, sent);
     socket.write(last.bytes, () => {

@@ -1,11 +1,11 @@
-// A small text from an address of the web, or a file.
+// Reads a small text document from an HTTP or file URL.
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 
 const LIMIT_MS = 10_000;
 const MAX_BYTES = 1024 * 1024;
 
-/** @throws Error (rejects) when it cannot be read, or is too long */
+/** @throws Error if the URL cannot be read or the response exceeds 1 MiB */
 export async function readUrl(url: string): Promise<string> {
   if (url.startsWith('file:')) return await readFile(fileURLToPath(url), 'utf8');
   const response = await fetch(url, { signal: AbortSignal.timeout(LIMIT_MS) });

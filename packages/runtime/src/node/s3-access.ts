@@ -1,10 +1,12 @@
-// Who asks an S3 store, and where it is: from the places in which all of Amazon's programs look, through Amazon's own libraries.
+// Resolves S3 credentials and configuration from the standard AWS sources, using the AWS libraries.
 //
-//   credentials   environment, ~/.aws (profiles, SSO, programs), web identity, roles of containers and of machines; renewed before they end
+//   credentials   environment, ~/.aws (profiles, SSO, processes), web identity, container and instance roles
 //   region        AWS_REGION, AWS_DEFAULT_REGION, the profile
 //   endpoint      AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, the profile
 //
-// Must stay true: files are read anew when credentials are looked for again: somebody may have renewed them there.
+// Temporary credentials are refreshed before they expire.
+//
+// Invariants: reloading credentials bypasses the file cache, because the files may contain rotated keys.
 
 import { defaultProvider } from '@aws-sdk/credential-provider-node';
 import { Sha256 } from '@smithy/core/checksum';
@@ -41,8 +43,10 @@ export class S3Signer {
   }
 
   /**
-   * The headers, with all that the store wants to see.
-   * @throws ObjectStoreError (rejects): there are no credentials, `REFUSED`; or none any more, `UNAVAILABLE`: whoever gives them out is not in reach
+   * Returns the signed request headers.
+   *
+   * @throws ObjectStoreError with code `REFUSED` if credentials were never found, or `UNAVAILABLE` if they
+   *   were found before, which suggests that the provider is unreachable
    */
   async sign(request: RequestToSign, nowMs: number): Promise<Record<string, string>> {
     try {
@@ -51,7 +55,7 @@ export class S3Signer {
       return signed.headers;
     } catch (error) {
       this.lookAgain();
-      // The message of the library names the places, and no secret.
+      // The message from the library lists the sources that it tried and contains no secrets.
       throw new ObjectStoreError(
         this.#hadSome ? 'UNAVAILABLE' : 'REFUSED',
         `no credentials were found (${(error as Error).message}). Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, name a profile in AWS_PROFILE, or give this machine a role`,
@@ -59,7 +63,7 @@ export class S3Signer {
     }
   }
 
-  /** The credentials are not good any more. */
+  /** Discards the cached credentials, so that the next request resolves them again. */
   lookAgain(): void {
     this.#signer = this.#newSigner();
   }
@@ -75,7 +79,7 @@ export class S3Signer {
   }
 }
 
-/** What the environment or the profile says of the store. */
+/** Returns the endpoint and region from the environment or the AWS profile. */
 export async function configuredS3(): Promise<{ endpoint: string | undefined; region: string | undefined }> {
   const [endpoint, region] = await Promise.all([
     configured(['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'], 'endpoint_url'),

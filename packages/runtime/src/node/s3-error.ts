@@ -1,19 +1,19 @@
-// What an answer of an S3 store that is no success means for whoever asked.
+// Parses S3 XML responses and maps S3 errors to ObjectStoreError codes.
 
 import { ObjectStoreError, type ObjectStoreErrorCode } from '../object-store.ts';
 import { textIn } from './s3-xml.ts';
 
-/** By the name that the store gives the error; the others by their HTTP status. */
+/** Errors that are mapped by their S3 error code. All others are mapped by HTTP status. */
 const BY_NAME: Readonly<Record<string, ObjectStoreErrorCode>> = {
   NoSuchBucket: 'REFUSED',
-  // Two conditional writes at once: neither this nor the next can tell who wins.
+  // Two conditional writes conflicted. In these two cases, the winner is unknown.
   ConditionalRequestConflict: 'UNAVAILABLE',
   OperationAborted: 'UNAVAILABLE',
-  // The store gave up reading the request.
+  // The server timed out while reading the request.
   RequestTimeout: 'UNAVAILABLE',
-  // They are looked for again with the next request.
+  // The next request reloads the credentials.
   ExpiredToken: 'UNAVAILABLE',
-  // The next request is signed by the store's clock.
+  // The next request is signed with the time of the server.
   RequestTimeTooSkewed: 'UNAVAILABLE',
 };
 
@@ -22,12 +22,12 @@ const SERVER_ERRORS = 500;
 
 export class S3Error extends ObjectStoreError {
   readonly status: number;
-  /** S3's name for it; empty when it gave none. */
+  /** The S3 error code. Empty if the response has none. */
   readonly s3Name: string;
-  /** Where the bucket is, if it is elsewhere. */
+  /** The region of the bucket, if the response names one. */
   readonly region: string | undefined;
 
-  /** @param body what the store answered: XML, or whatever a proxy says */
+  /** @param body the response body: S3 XML, or arbitrary text from a proxy */
   constructor(action: string, status: number, body: string, region: string | undefined) {
     const name = textIn(body, 'Code') ?? '';
     const reason = [`HTTP ${status}`, name, textIn(body, 'Message') ?? ''].join(' ').trim();

@@ -1,4 +1,4 @@
-// What the store makes of good and bad answers; open-bucket.test.ts has the real one.
+// Tests response handling against a scripted server. open-bucket.test.ts uses a real S3 server.
 import assert from 'node:assert/strict';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import { inspect } from 'node:util';
@@ -14,7 +14,7 @@ import { S3Requests } from './s3-requests.ts';
 const LIMIT_MS = 5000;
 const SECRET = 'the-secret-key';
 
-/** Pauses between attempts are over at once, time limits only when `expire` says so. */
+/** Backoff timers fire immediately. Timeouts fire only when the test calls `expire`. */
 class PatientClock extends SimulatedClock {
   #limits: (() => void)[] = [];
 

@@ -1,8 +1,8 @@
-// The real ObjectStore: a bucket of Amazon S3, or of what speaks like it. `openBucket` makes one.
+// Implements ObjectStore for Amazon S3 and compatible services. Use `openBucket` to create one.
 //
-//   put      one PUT; the pieces go to the socket as they are. A CRC-32 goes with them, which S3 compares with what arrived
-//   get      one GET into memory of the object's size; ranges without a copy (direct-reads.ts)
-//   remove   one POST for up to a thousand keys
+//   put      one PUT. The buffers are sent without copying, with a CRC-32 that S3 verifies
+//   get      one GET into a buffer of the object's size. Ranges are read without copying (direct-reads.ts)
+//   remove   one POST per 1,000 keys
 //   list     one GET
 
 import { createHash } from 'node:crypto';
@@ -22,14 +22,14 @@ import { S3Error } from './s3-error.ts';
 import type { S3Requests } from './s3-requests.ts';
 import { elementsIn, escapeXml, textIn } from './s3-xml.ts';
 
-/** As many as S3 takes in one request. */
+/** The S3 limit for one DeleteObjects request. */
 const MAX_REMOVED = 1000;
 
 const RANGE_NOT_SATISFIABLE = 416;
 
 export interface S3Location {
   readonly name: string;
-  /** Before each key; empty, or with a `/` at its end. */
+  /** The prefix of every key. It is empty or ends with `/`. */
   readonly prefix: string;
 }
 
@@ -54,7 +54,7 @@ export class S3ObjectStore implements ObjectStore {
       ...(onlyNew ? { 'if-none-match': '*' } : {}),
     };
     const action = `write ${key} to ${this.name}`;
-    // A second conditional write could be refused because of the first.
+    // Do not retry a conditional write, because the first attempt could make the retry fail with EXISTS.
     const request = {
       action,
       method: 'PUT',
@@ -78,7 +78,7 @@ export class S3ObjectStore implements ObjectStore {
         readWhole(answer, into),
       );
     } catch (error) {
-      // The object ends before the range begins.
+      // The range starts past the end of the object.
       if (error instanceof S3Error && error.status === RANGE_NOT_SATISFIABLE) return new Uint8Array();
       throw error;
     }
@@ -134,26 +134,26 @@ export class S3ObjectStore implements ObjectStore {
   }
 }
 
-/** To the end, so that the connection can be used again. */
+/** Consumes the response so that the connection can be reused. */
 async function drain(answer: IncomingMessage): Promise<void> {
   await buffer(answer);
 }
 
-/** `into`: has room for all that may come. */
+/** Reads the response body. If given, `into` must be large enough for it. */
 async function readWhole(answer: IncomingMessage, into?: Uint8Array): Promise<Uint8Array> {
   const told = answer.headers['content-length'];
-  // A proxy may have left it out.
+  // A proxy may omit Content-Length.
   if (told === undefined && into === undefined) return buffer(answer);
   const bytes = into?.subarray(0, Number(told ?? into.length)) ?? new Uint8Array(Number(told));
   let at = 0;
   for await (const chunk of answer as AsyncIterable<Uint8Array>) {
-    // It was given up: the memory may be somebody else's by now.
+    // The request was aborted, so the caller may already have reused the buffer.
     if (answer.destroyed && !answer.complete) break;
     bytes.set(chunk, at);
     at += chunk.length;
   }
   if (told === undefined) return bytes.subarray(0, at);
-  // Node ends an answer that was cut off with an error; this is for those who count wrongly.
+  // Node reports a truncated response as an error. This check catches a wrong Content-Length.
   if (at !== bytes.length)
     throw new ObjectStoreError('UNAVAILABLE', `the answer ended after ${at} of ${bytes.length} bytes`);
   return bytes;

@@ -1,9 +1,11 @@
-// Requests to one bucket: signed, with a time limit, repeated where they may be (attempts.ts), on connections that are used again.
+// Sends signed requests to one bucket, with timeouts, retries and connection reuse.
 //
-// Bodies are not signed, since that takes longer than all the rest: a checksum goes with them instead. In front of a large body there is no question whether
-// it is wanted (Expect: 100-continue), which would cost a round trip.
+// Bodies carry a checksum instead of a signature, because signing them would cost more than the rest of the
+// request. We do not send `Expect: 100-continue`, which would add a round trip.
 //
-// Must stay true: memory of a body is not read any more when the request has settled. No credentials in errors.
+// Invariants:
+// - The buffers of a request body are not read after the request has settled.
+// - Errors contain no credentials.
 
 import http from 'node:http';
 import https from 'node:https';
@@ -20,17 +22,17 @@ import { NodeTlsNetwork } from './node-tls-network.ts';
 import { type S3Credentials, S3Signer } from './s3-access.ts';
 import { S3Error } from './s3-error.ts';
 
-/** Requests at the same time; others wait for a connection, within their time limit. */
+/** Further requests wait for a free connection. The wait counts toward their timeout. */
 const MAX_CONNECTIONS = 64;
 
 const ATTEMPTS = 3;
 
 const DEFAULT_TIME_LIMIT_MS = 5000;
 
-/** What a connection must carry at least: 1 MB/s. Larger bodies have that much more time. */
+/** The minimum expected throughput, 1 MB/s. The timeout grows with the body size at this rate. */
 const BYTES_A_MS = 1000;
 
-/** Somebody may have put others in their place. */
+/** Errors after which credentials are reloaded, because they may have been rotated. */
 const CREDENTIALS_REFUSED: ReadonlySet<string> = new Set([
   'ExpiredToken',
   'InvalidAccessKeyId',
@@ -40,24 +42,24 @@ const CREDENTIALS_REFUSED: ReadonlySet<string> = new Set([
 export interface S3Options {
   readonly clock: Clock;
   readonly random: Random;
-  /** Default: from where Amazon's programs take them. */
+  /** Defaults to the standard AWS credential chain. */
   readonly credentials?: S3Credentials | undefined;
-  /** For each attempt, besides what the size adds. Default: five seconds. */
+  /** The timeout of each attempt, plus 1 second per MB transferred. Defaults to 5,000 ms. */
   readonly timeLimitMs?: number | undefined;
 }
 
 export interface S3Request {
-  /** For errors: `read a from s3://bucket`. */
+  /** Describes the request in error messages, for example `read a from s3://bucket`. */
   readonly action: string;
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
-  /** Undefined: the bucket. */
+  /** Undefined for a request on the bucket itself. */
   readonly key?: string;
   readonly query?: Record<string, string>;
   readonly headers?: Record<string, string>;
   readonly body?: readonly Uint8Array[];
-  /** How much is sent or asked for. */
+  /** The number of bytes sent or requested. */
   readonly bytes?: number;
-  /** It must not be asked for twice. */
+  /** Disables retries. */
   readonly once?: boolean;
 }
 
@@ -67,10 +69,12 @@ export class S3Requests {
   readonly #signer: S3Signer;
   readonly #agent: http.Agent;
   readonly #reads: DirectReads;
-  /** The store's clock less ours: it refuses what was signed by a clock that is some minutes off. */
+  /**
+   * The server time minus the local time. S3 rejects signatures whose timestamp is off by several minutes.
+   */
   #aheadMs = 0;
 
-  /** @param base URL of the bucket */
+  /** @param base the URL of the bucket */
   constructor(base: URL, region: string, options: S3Options) {
     this.#base = base;
     this.#options = options;
@@ -84,14 +88,18 @@ export class S3Requests {
   }
 
   /**
-   * @param read takes the answer, to its end; only that of a success comes here
-   * @throws ObjectStoreError (rejects), S3Error if the store answered
+   * Sends a request, with retries.
+   *
+   * @param read consumes the entire response. It is called only for a successful response.
+   * @throws ObjectStoreError, which is an S3Error if the server responded
    */
   send<T>(request: S3Request, read: (answer: IncomingMessage) => Promise<T>): Promise<T> {
     return this.#attempts(request, (action, signal) => this.#ask(request, action, signal, read));
   }
 
-  /** The same for a range: its bytes go into `into`, with `read` only if they cannot come there by themselves. */
+  /**
+   * Like `send`, but reads a range directly into `into`. `read` is used only for the fallback to node:http.
+   */
   sendInto(
     request: S3Request,
     into: Uint8Array,
@@ -127,7 +135,7 @@ export class S3Requests {
     });
   }
 
-  /** What is under way fails. */
+  /** Closes all connections. In-flight requests fail. */
   close(): void {
     this.#agent.destroy();
     this.#reads.close();
@@ -153,7 +161,7 @@ export class S3Requests {
     throw refusal;
   }
 
-  /** For the next request. */
+  /** Reloads credentials or corrects the clock skew for the next request. */
   #learnFrom({ s3Name }: S3Error, date: string | undefined): void {
     if (CREDENTIALS_REFUSED.has(s3Name)) this.#signer.lookAgain();
     if (s3Name !== 'RequestTimeTooSkewed') return;
@@ -195,16 +203,16 @@ export class S3Requests {
   }
 }
 
-/** IPv6 addresses without their brackets. */
+/** Returns the host name, without the brackets around an IPv6 address. */
 function hostOf({ hostname }: URL): string {
   return hostname.replace(/^\[(.*)\]$/, '$1');
 }
 
-/** Why there was no answer. */
+/** Describes a network error. */
 function reasonOf({ code, message }: NodeJS.ErrnoException): string {
-  // What OpenSSL says then is of its own sources.
+  // The OpenSSL message for this case only refers to OpenSSL source files.
   if (code === 'EPROTO') return 'no TLS is spoken there. Is it http:// and not https://?';
-  // Several addresses were tried: the error has no message then.
+  // The error has no message if several addresses were tried.
   return message === '' ? String(code) : message;
 }
 

@@ -1,13 +1,13 @@
-// The little of XML that S3 answers with: elements without attributes, text in them.
+// A minimal parser for S3 XML responses. It supports only elements without attributes.
 
 const ENTITIES: Readonly<Record<string, string>> = { lt: '<', gt: '>', amp: '&', quot: '"', apos: "'" };
 
-/** What lies between `<name>` and `</name>`, each time; the same element is never within itself. */
+/** Returns the content of each `<name>` element. The element must not be nested within itself. */
 export function elementsIn(xml: string, name: string): string[] {
   return Array.from(xml.matchAll(new RegExp(`<${name}>(.*?)</${name}>`, 'gs')), ([, inner = '']) => inner);
 }
 
-/** The text of the first element of that name. */
+/** Returns the unescaped text of the first `<name>` element, or undefined if there is no such element. */
 export function textIn(xml: string, name: string): string | undefined {
   return elementsIn(xml, name)[0]?.replaceAll(
     /&(?:#(\d+)|#x([\da-f]+)|(\w+));/gi,

@@ -1,4 +1,4 @@
-// What a client can do behind the handshake without sending a single request.
+// Tests TLS-level attacks that a client can mount after the handshake without sending a request.
 import assert from 'node:assert/strict';
 import { createCipheriv, createHmac } from 'node:crypto';
 import { once } from 'node:events';
@@ -12,7 +12,10 @@ import { NodeNetwork } from './node-network.ts';
 const authority = testAuthority();
 const options = { skip: authority === undefined && 'needs openssl', timeout: 30_000 };
 
-/** Why the listener ends a connection to which these bytes are written behind the handshake, past TLS. */
+/**
+ * Writes raw bytes to the TCP socket after the handshake. Returns the error with which the listener closes
+ * the connection.
+ */
 async function endOf(bytesOf: (secret: Buffer) => Buffer): Promise<string> {
   const context = createSecureContext(authority!.sign('/CN=server'));
   const ended = Promise.withResolvers<Error | undefined>();
@@ -39,7 +42,7 @@ async function endOf(bytesOf: (secret: Buffer) => Buffer): Promise<string> {
   return error?.message ?? '';
 }
 
-/** RFC 8446, 4.6.3 and 7.1. */
+/** Builds `count` KeyUpdate records (RFC 8446, sections 4.6.3 and 7.1). */
 function keyUpdates(first: Buffer, count: number): Buffer {
   let secret = first;
   const expand = (label: string, length: number): Buffer => {

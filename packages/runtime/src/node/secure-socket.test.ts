@@ -11,7 +11,10 @@ import { NodeTlsNetwork, type NodeTlsOptions } from './node-tls-network.ts';
 const authority = testAuthority();
 const options = { skip: authority === undefined && 'needs openssl' };
 
-/** What a client that says "hello" gets back: who it is for the listener, or how it ended. */
+/**
+ * Connects and sends "hello". Returns whether the listener saw a client certificate, or how the connection
+ * closed.
+ */
 async function greeted(
   clientAuth: ListenerTls['clientAuth'],
   client: NodeTlsOptions,
@@ -85,8 +88,9 @@ test(
 );
 
 /**
- * A client's whole side of a handshake and his request, as somebody hears it who stands between.
- * @param spoil what of it reaches the listener instead
+ * Sends a request through a man-in-the-middle proxy that records all bytes from the client.
+ *
+ * @param tamper modifies the bytes before they reach the listener
  */
 async function overheard(
   server: Address,
@@ -118,7 +122,10 @@ async function overheard(
   return { heard: Buffer.concat(heard), answer: told };
 }
 
-/** With TLS 1.2 a client's certificate can be read on its way: a record (5 bytes), a message (4), the length of all certificates (3), that of the first (3). */
+/**
+ * Truncates the client certificate, which TLS 1.2 sends unencrypted. The layout is: record header (5 bytes),
+ * message header (4), length of the chain (3), length of the first certificate (3).
+ */
 function cutCertificate(bytes: Buffer): Buffer {
   const CERTIFICATE = 11;
   if (bytes[0] !== 22 || bytes[5] !== CERTIFICATE) return bytes;
@@ -176,7 +183,7 @@ test('who speaks no TLS is told so by an alert, as Kafka does', options, async (
       drain: () => {},
       closed: () => answer.resolve('nothing'),
     }));
-    // The beginning of an ApiVersions request.
+    // The start of an ApiVersions request.
     connection.write([Buffer.from('00000014001200030000000000', 'hex')]);
     assert.match(await answer.promise, /^1503/);
   } finally {

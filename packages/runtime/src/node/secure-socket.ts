@@ -1,8 +1,10 @@
-// The broker's half of TLS: a socket that was just accepted goes on as a secured one.
+// Upgrades an accepted socket to TLS on the broker side.
 //
-// Not by a server of node:tls, which tells of a connection when its handshake is done: until then nobody would count it.
+// We do not use tls.Server, because it reports a connection only after the handshake. Connection limits would
+// then miss pending handshakes.
 //
-// Must stay true: no byte is handed on before the handshake is done and the client's certificate, where one was shown, is trusted.
+// Invariants: no data is delivered until the handshake has completed and the client certificate, if there is
+// one, is verified.
 import type net from 'node:net';
 import type tls from 'node:tls';
 import type { ListenerTls, SecuredPeer } from '../network.ts';
@@ -11,9 +13,12 @@ import { serverTlsSocket } from './server-tls-socket.ts';
 
 const BINDING_LABEL = 'EXPORTER-Channel-Binding';
 const BINDING_BYTES = 32;
-/** TLS's alert "unexpected message", which ends a connection. */
+/** The fatal TLS alert "unexpected message". */
 const ALERT = Buffer.from([21, 3, 3, 0, 2, 2, 10]);
-/** So many new keys a connection may have, and one more for so many bytes of requests and answers. Clients take one in gigabytes. */
+/**
+ * A connection may update its keys this many times, plus once per BYTES_PER_KEY_UPDATE of traffic. Real
+ * clients update keys once in several gigabytes.
+ */
 const FREE_KEYS = 100;
 const BYTES_OF_KEY = 16 * 1024;
 
@@ -22,14 +27,15 @@ export function secure(accepted: net.Socket, connection: NodeConnection, options
     isServer: true,
     secureContext: options.context(),
     requestCert: options.clientAuth !== 'none',
-    // Without a certificate the handshake fails; one that is shown is looked at below.
+    // This only fails the handshake if the certificate is missing. A presented certificate is verified below.
     rejectUnauthorized: options.clientAuth === 'required',
   });
   connection.attach(socket);
-  // To who speaks no TLS at all OpenSSL says nothing, and he would try for ever. Clients know the alert that Kafka sends, and tell what is wrong.
+  // OpenSSL does not respond to a plaintext client, which would retry forever. Send the same alert as Kafka,
+  // which clients recognize and report.
   socket.on('_tlsError', (error: NodeJS.ErrnoException) => {
     if (error.code === 'ERR_SSL_WRONG_VERSION_NUMBER') accepted.write(ALERT);
-    // Behind the handshake Node would go on reading, and keep all that it cannot decrypt.
+    // After the handshake, Node would keep reading and buffer everything that it cannot decrypt.
     connection.destroy(error);
   });
   socket.on('secure', () => {
@@ -45,8 +51,9 @@ export function secure(accepted: net.Socket, connection: NodeConnection, options
 }
 
 /**
- * A KeyUpdate of TLS 1.3 costs its sender 27 bytes and us as much as a large request, and it reaches no limit, since nothing comes out of it. Node tells of
- * one only as a line for a log of keys, which is counted here and not looked at.
+ * Limits the rate of TLS 1.3 KeyUpdate messages. Each costs the client 27 bytes but costs us as much as a
+ * large request, and no other limit applies because it carries no data. Node exposes key updates only as
+ * `keylog` events, so we count those without reading them.
  */
 function limitKeyUpdates(socket: tls.TLSSocket, connection: NodeConnection): void {
   let keys = 0;
@@ -63,7 +70,7 @@ export const securedPeer = (socket: tls.TLSSocket, certificate: Uint8Array | und
   binding: () => socket.exportKeyingMaterial(BINDING_BYTES, BINDING_LABEL, Buffer.alloc(0)),
 });
 
-/** What node:tls uses, too, when it is the server; its type does not tell of it. */
+/** The undocumented handle methods that tls.Server also uses. */
 interface TlsHandle {
   verifyError(): Error | null;
   enableKeylogCallback?(): void;

@@ -1,13 +1,15 @@
-// A TLS socket over one that was accepted, which reads into memory of ours.
+// Wraps an accepted socket in a TLSSocket that reads into our own buffer.
 //
-// Node allocates for every record that it decrypts, and to collect that costs twice as much as all else in receiving (docs/decisions/network-reads.md). Its
-// `onread` option avoids it, but counts only for a TLSSocket that is given no socket. So this one is given none, and names the accepted one in the two
-// methods by which Node's constructor takes a socket up. They are not documented: where they are not as known, bytes come by `data` events.
+// Node allocates a buffer for each decrypted record, and garbage-collecting those costs twice as much as the
+// rest of the receive path (docs/decisions/network-reads.md). The `onread` option avoids that, but works only
+// for a TLSSocket that does not wrap another socket. So we pass no socket to the constructor, and inject the
+// accepted socket through two undocumented methods that the constructor calls. If those methods change, we
+// fall back to `data` events.
 import type net from 'node:net';
 import type tls from 'node:tls';
 import type { NodeConnection } from './node-connection.ts';
 
-/** The largest record of TLS. */
+/** The maximum size of a TLS record. */
 export const TLS_RECORD_BYTES = 16 * 1024;
 
 interface Options extends tls.TLSSocketOptions {
@@ -26,10 +28,14 @@ interface SocketClass {
   readonly prototype: Partial<Inside>;
 }
 
-/** Made at the first use: node:tls is slow to load. */
+/** Created on first use, because node:tls is slow to load. */
 let ReadingSocket: SocketClass | undefined;
 
-/** To be attached to `connection`. @param accepted nothing was read from it or written to it */
+/**
+ * Creates the TLS socket. The caller must attach it to `connection`.
+ *
+ * @param accepted a socket that has not been read from or written to
+ */
 export function serverTlsSocket(
   accepted: net.Socket,
   connection: NodeConnection,

@@ -1,14 +1,14 @@
-// A Random that is a function of its seed: sfc32, Chris Doty-Humphrey's small fast counting generator, with 128 bits of
-// state and a period of at least 2^32 for every seed. It passes PractRand; it is no secret to anyone.
+// A deterministic Random. It uses sfc32, the Small Fast Counting generator by Chris Doty-Humphrey, which has
+// 128 bits of state and a period of at least 2^32. It passes PractRand, but is not cryptographically secure.
 //
-// Must stay true: the same seed gives the same sequence, on every machine and in every version; a recorded failing seed
-// would be worthless otherwise. A test pins the first numbers.
+// Invariants: a seed produces the same sequence on every machine and in every version, so that failing seeds
+// stay reproducible. A test pins the first values.
 
 import assert from 'node:assert/strict';
 
 import type { Random } from '../random.ts';
 
-/** Rounds thrown away at the start, until similar seeds have come apart. */
+/** The number of initial outputs to discard, so that similar seeds diverge. */
 const WARM_UP_ROUNDS = 20;
 
 const TWO_TO_32 = 2 ** 32;
@@ -19,7 +19,7 @@ export class SeededRandom implements Random {
   #c: number;
   #counter: number;
 
-  /** @param seed any safe integer that is not negative */
+  /** @param seed a non-negative safe integer */
   constructor(seed: number) {
     assert(Number.isSafeInteger(seed) && seed >= 0, `seed ${seed} is not a safe integer from 0 on`);
     this.#a = seed >>> 0;
@@ -31,7 +31,7 @@ export class SeededRandom implements Random {
     }
   }
 
-  /** The next 32 bits, as an integer from 0 to 2^32 - 1. */
+  /** Returns the next 32 bits as an unsigned integer. */
   next(): number {
     const result = (this.#a + this.#b + this.#counter) | 0;
     this.#counter = (this.#counter + 1) | 0;
@@ -46,7 +46,7 @@ export class SeededRandom implements Random {
       Number.isSafeInteger(bound) && bound > 0 && bound <= TWO_TO_32,
       `bound ${bound} is not in 1..2^32`,
     );
-    // Numbers of the last, incomplete stretch of `bound` would favour the small results: draw again.
+    // Use rejection sampling to avoid modulo bias.
     const limit = TWO_TO_32 - (TWO_TO_32 % bound);
     for (;;) {
       const drawn = this.next();
@@ -64,12 +64,15 @@ export class SeededRandom implements Random {
     return bytes;
   }
 
-  /** True once in `1 / probability` draws on average; 0 is never, 1 always. */
+  /** Returns true with the given probability, from 0 to 1. */
   chance(probability: number): boolean {
     return this.next() < probability * TWO_TO_32;
   }
 
-  /** A generator of its own, seeded from this one: a part that draws more or less then does not disturb the others. */
+  /**
+   * Returns an independent generator seeded from this one. A component with its own fork does not affect the
+   * values that other components draw.
+   */
   fork(): SeededRandom {
     return new SeededRandom(this.next() * 2 ** 21 + (this.next() >>> 11));
   }

@@ -1,36 +1,37 @@
-// A Clock that stands still until a test moves it.
-//
+// A Clock that a test advances manually.
 //   setTimer(5, a)   setTimer(5, b)   setTimer(0, c)   defer(d)          advance(5):  c, d, a, b
 //
-// Order: the moments one after the other; within a moment first the timers, by creation, then what was deferred (`defer`
-// means: behind all I/O that is ready now, and simulated I/O completes by timers). A callback may set timers and defer
-// work; what becomes due within the same `advance` runs in it, in its place.
+// Callbacks run in time order. At the same instant, timers run first, in creation order, followed by deferred
+// callbacks. This matches `defer`, because simulated I/O completes through timers. Callbacks that are added
+// during `advance` also run in it if they become due.
 //
-// `advance` is synchronous: it does not let promises settle in between. Code under test that awaits is driven by
-// SimulatedScheduler, which runs one callback at a time (`runOne`) and lets promises settle behind each.
+// `advance` is synchronous, so promises do not settle between callbacks. To test asynchronous code, use
+// SimulatedScheduler, which calls `runOne` and lets promises settle after each callback.
 //
-// Time is kept in whole microseconds, so that moments that should coincide do.
+// Time is stored as integer microseconds, so that equal times compare as equal.
 //
-// Must stay true: the same calls give the same order, always; `monotonic` never goes back.
+// Invariants:
+// - The same calls always produce the same callback order.
+// - `monotonic` never decreases.
 
 import assert from 'node:assert/strict';
 
 import type { Clock, Timer } from '../clock.ts';
 
-/** 2026-01-01T00:00:00Z: a time as likely as any, and the same in every run. */
+/** 2026-01-01T00:00:00Z, an arbitrary fixed start time. */
 const DEFAULT_START_MS = 1_767_225_600_000;
 
 const MICROSECONDS = 1000;
 
 export interface SimulatedClockOptions {
-  /** What `now()` says at the start, in milliseconds since 1970. */
+  /** The initial value of `now()`, in milliseconds since the Unix epoch. */
   readonly startMs?: number;
 }
 
 export class SimulatedClock implements Clock {
   readonly #timers = new TimerHeap();
   #deferred: (() => void)[] = [];
-  /** Since the start, in microseconds. */
+  /** Microseconds since the start. */
   #elapsed = 0;
   #wallOffsetMs: number;
   #created = 0;
@@ -48,7 +49,8 @@ export class SimulatedClock implements Clock {
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
-    // At least one step: a deadline that lies beyond now by a rounding error alone would otherwise be waited for without end, in no time.
+    // Wait at least 1 microsecond. Otherwise a deadline that is only a rounding error away would cause an
+    // infinite loop.
     const delay = delayMs > 0 ? Math.max(1, Math.round(delayMs * MICROSECONDS)) : 0;
     const timer = new SimulatedTimer(this.#elapsed + delay, this.#created++, callback);
     this.#timers.push(timer);
@@ -59,22 +61,25 @@ export class SimulatedClock implements Clock {
     this.#deferred.push(callback);
   }
 
-  /** Moves the time on by `ms`, running what becomes due on the way, each callback at its own due time. */
+  /** Advances time by `ms` and runs each callback at its due time. */
   advance(ms: number): void {
     const end = this.monotonic() + ms;
     do {
       while (this.runOne()) {
-        // One callback a turn.
+        // runOne() does the work.
       }
     } while (this.moveOn(end));
   }
 
-  /** Lets the wall clock jump by `ms` (either way) without any time passing, as when an operator or NTP sets it. */
+  /**
+   * Shifts the wall clock by `ms` in either direction, as an operator or NTP would. Monotonic time does not
+   * change.
+   */
   jump(ms: number): void {
     this.#wallOffsetMs += ms;
   }
 
-  /** Runs the first callback that is due at the present moment. False when there is none. */
+  /** Runs the first callback that is due now. Returns false if there is none. */
   runOne(): boolean {
     const timer = this.#timers.first();
     if (timer !== undefined && timer.due <= this.#elapsed) {
@@ -88,8 +93,8 @@ export class SimulatedClock implements Clock {
   }
 
   /**
-   * Moves the time to the next moment at which a timer is due, or to `endMs` (in `monotonic` time) if that is earlier. False when no timer
-   * is due by then.
+   * Advances to the next timer or to the monotonic time `endMs`, whichever comes first. Returns false if no
+   * timer is due by `endMs`.
    */
   moveOn(endMs: number): boolean {
     const end = Math.round(endMs * MICROSECONDS);
@@ -99,24 +104,27 @@ export class SimulatedClock implements Clock {
     return due <= end;
   }
 
-  /** How many timers and deferred callbacks wait. */
+  /** The number of pending timers and deferred callbacks. */
   get pending(): number {
     return this.#deferred.length + this.#timers.live();
   }
 
-  /** When the next timer is due, in `monotonic` time; undefined when none waits. */
+  /** The monotonic time of the next timer, or undefined if no timer is pending. */
   get nextDue(): number | undefined {
     const due = this.#timers.first()?.due;
     return due === undefined ? undefined : due / MICROSECONDS;
   }
 
-  /** A clock of the same time for one simulated process, whose timers can all be dropped at once when the process dies. */
+  /**
+   * Returns a view of this clock for one simulated process. Its timers are all dropped when that process is
+   * killed.
+   */
   forProcess(): SimulatedProcessClock {
     return new SimulatedProcessClock(this);
   }
 }
 
-/** The clock as one process sees it. After `kill` none of the process's callbacks runs any more. */
+/** The clock of one simulated process. None of its callbacks run after `kill`. */
 export class SimulatedProcessClock implements Clock {
   readonly #world: SimulatedClock;
   #alive = true;
@@ -182,7 +190,7 @@ class SimulatedTimer implements Timer {
   }
 }
 
-/** A binary heap, the earliest timer on top. A cancelled timer leaves it when it gets there. */
+/** A min-heap of timers by due time. Cancelled timers are removed when they reach the top. */
 class TimerHeap {
   readonly #heap: SimulatedTimer[] = [];
 

@@ -1,15 +1,16 @@
 // One end of a simulated connection.
 //
-//   opening --handler known--> open --end()--> ending --all sent--> over
-//                               |  \--end of the peer, reset, destroy()-------^
+//   opening --handler set--> open --end()--> ending --all sent--> closed
+//                             |  \--peer closed, reset, destroy()------^
 //
-// Must stay true: `closed` comes once, last, and never while a call of the handler's owner is on the stack.
+// Invariants: `closed` is called exactly once, as the last callback, and never synchronously from a
+// Connection method.
 
 import type { Address, Connection, ConnectionHandler } from '../network.ts';
 import { SimulatedPipe } from './simulated-pipe.ts';
 import type { SimulatedWire } from './simulated-wire.ts';
 
-/** `write` returns false from this many unsent bytes on. */
+/** `write` returns false when at least this many bytes are unsent. */
 const HIGH_WATER_BYTES = 64 * 1024;
 
 export class SimulatedConnection implements Connection {
@@ -31,7 +32,7 @@ export class SimulatedConnection implements Connection {
     this.remote = remote;
   }
 
-  /** Ties two ends together. */
+  /** Creates both ends of a connection. */
   static pair(
     wire: SimulatedWire,
     client: Address,
@@ -55,7 +56,7 @@ export class SimulatedConnection implements Connection {
     });
   }
 
-  /** From now on events go to `handler`; what has arrived already follows at once. */
+  /** Sets the handler and immediately delivers any data that has already arrived. */
   open(handler: ConnectionHandler): void {
     this.#handler = handler;
     if (this.#over) {
@@ -91,7 +92,7 @@ export class SimulatedConnection implements Connection {
   resume(): void {
     if (this.#paused) {
       this.#paused = false;
-      // As in the real one: not from within the call.
+      // Deliver asynchronously, as a real socket does.
       this.#wire.soon(() => this.#peer.#outgoing.deliver());
     }
   }
@@ -102,7 +103,7 @@ export class SimulatedConnection implements Connection {
     }
     this.#ending = true;
     this.#outgoing.end();
-    // What has arrived and was held back by a pause is dropped.
+    // Discard data that arrived while the connection was paused.
     this.#wire.soon(() => this.#peer.#outgoing.deliver());
     if (this.unsent === 0) {
       this.#wire.soon(() => this.#finish(undefined));
@@ -122,12 +123,12 @@ export class SimulatedConnection implements Connection {
     this.#wire.soon(() => this.#finish(error));
   }
 
-  /** The connection breaks as seen from this end. */
+  /** Closes this end with ECONNRESET. */
   reset(): void {
     this.#finish(Object.assign(new Error('read ECONNRESET (simulated)'), { code: 'ECONNRESET' }));
   }
 
-  /** The process at this end is gone: it hears nothing more. */
+  /** Simulates a crash of the process at this end. Its handler receives no further callbacks. */
   vanish(): void {
     this.#over = true;
     this.#outgoing.close();
@@ -171,7 +172,7 @@ export class SimulatedConnection implements Connection {
     }
     this.#over = true;
     this.#error = error;
-    // Bytes to this end go nowhere; bytes from it that have left still arrive.
+    // Discard incoming bytes. Bytes that this end has already sent are still delivered.
     this.#peer.#outgoing.close();
     if (!this.#ending) {
       this.#outgoing.abandon(error === undefined);

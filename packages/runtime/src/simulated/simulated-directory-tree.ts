@@ -1,16 +1,16 @@
-// The folders of a simulated disk: names that lead to files and folders, as they are seen now and as a power cut would
-// leave them for certain.
+// The directory tree of a simulated disk. It tracks both the current entries and the durable entries.
 //
-// Every creation, rename and removal is one operation on one or two entries. `syncDirectory` makes the operations of that
-// folder durable. At a power cut any subset of the others survives: ext4 and XFS would keep a prefix of their journal, but
-// btrfs and others reorder, and nothing in POSIX says they may not. What every journaling file system does is kept:
-//   - an operation happens whole or not at all: a rename never leaves both names, or neither;
-//   - operations on one entry happen in their order: when `log` was renamed to `log.1` and created anew, the new `log` is
-//     not there without `log.1`.
+// Each creation, rename or removal is one operation on one or two entries. `syncDirectory` makes the
+// operations of that directory durable. A rename between directories belongs to the target directory.
 //
-// A rename from one folder to another belongs to the folder that it leads to.
+// After a power loss, any subset of the unsynced operations may survive. ext4 and XFS would keep a prefix of
+// their journal, but btrfs and others reorder operations, which POSIX allows.
 //
-// Must stay true: an operation of a folder that was synced is never undone.
+// Invariants:
+// - An operation is never undone once its directory has been synced.
+// - Operations are atomic. A rename never leaves both names or neither name.
+// - Operations on the same entry keep their order. If `log` is renamed to `log.1` and then recreated, the new
+//   `log` never survives without `log.1`.
 
 import { DiskError, type DiskEntry } from '../disk.ts';
 import type { SeededRandom } from './seeded-random.ts';
@@ -19,7 +19,7 @@ import { SimulatedFileContent } from './simulated-file-content.ts';
 export interface FileNode {
   readonly kind: 'file';
   readonly content: SimulatedFileContent;
-  /** Entries that lead here now, and handles that are open: the bytes count as used while there is one. */
+  /** The number of directory entries and open handles. The file uses disk space while this is above 0. */
   references: number;
 }
 
@@ -34,12 +34,12 @@ export type TreeNode = FileNode | DirectoryNode;
 interface EntryChange {
   readonly directory: DirectoryNode;
   readonly name: string;
-  /** What the name leads to afterwards; undefined for nothing. */
+  /** The new target of the name. Undefined if the entry is removed. */
   readonly node: TreeNode | undefined;
 }
 
 interface Operation {
-  /** Whose sync makes it durable. */
+  /** The directory whose sync makes this operation durable. */
   readonly directory: DirectoryNode;
   readonly changes: readonly EntryChange[];
 }
@@ -54,7 +54,7 @@ export class SimulatedDirectoryTree {
   readonly #root: DirectoryNode = newDirectory();
   #pending: Operation[] = [];
 
-  /** What is at `path`, if anything is. */
+  /** Returns the node at `path`, or undefined if there is none. */
   find(path: string): TreeNode | undefined {
     let node: TreeNode | undefined = this.#root;
     for (const name of namesOf(path)) {
@@ -63,7 +63,7 @@ export class SimulatedDirectoryTree {
     return node;
   }
 
-  /** The folder at `path`. */
+  /** Returns the directory at `path`. Throws if there is none. */
   directory(path: string, action: string): DirectoryNode {
     const node = this.find(path);
     if (node === undefined) {
@@ -146,7 +146,7 @@ export class SimulatedDirectoryTree {
     this.#change(target.directory, [{ directory: target.directory, name: target.name, node }]);
   }
 
-  /** Removes a file; fine if it is gone. */
+  /** Removes a file. Succeeds if the file does not exist. */
   remove(path: string): void {
     const node = this.find(path);
     if (node === undefined) {
@@ -159,7 +159,7 @@ export class SimulatedDirectoryTree {
     this.#change(directory, [{ directory, name, node: undefined }]);
   }
 
-  /** Removes a file or folder and all within, each entry an operation of its own. */
+  /** Removes a file or directory recursively. Each entry is a separate operation. */
   removeTree(path: string): void {
     const node = this.find(path);
     if (node === undefined) {
@@ -174,13 +174,16 @@ export class SimulatedDirectoryTree {
     this.#change(directory, [{ directory, name, node: undefined }]);
   }
 
-  /** Makes the operations of this folder durable. */
+  /** Makes the pending operations of this directory durable. */
   sync(directory: DirectoryNode): void {
     const own = new Set(this.#pending.filter((operation) => operation.directory === directory));
     this.#makeDurable(withEarlierOnSameEntry(this.#pending, own));
   }
 
-  /** The power fails: entries and contents become what has survived. Returns the files that are left. */
+  /**
+   * Simulates a power loss by resetting entries and contents to a surviving state. Returns the remaining
+   * files.
+   */
   powerCut(random: SeededRandom): FileNode[] {
     const drawn = drawSurvivors(this.#pending, random);
     this.#makeDurable(withEarlierOnSameEntry(this.#pending, new Set(drawn)));
@@ -188,7 +191,7 @@ export class SimulatedDirectoryTree {
     return this.#restoreDurable(random);
   }
 
-  /** All files that can be reached now, with their paths, ordered by path. */
+  /** Returns all reachable files, sorted by path. */
   files(): { path: string; node: FileNode }[] {
     const found: { path: string; node: FileNode }[] = [];
     const walk = (directory: DirectoryNode, prefix: string): void => {
@@ -261,7 +264,7 @@ export class SimulatedDirectoryTree {
   }
 }
 
-/** Any subset of the operations, in their order; all, none and a prefix of them more often than chance would have it. */
+/** Picks a random subset of the operations, with a bias toward all, none or a prefix. */
 function drawSurvivors(operations: readonly Operation[], random: SeededRandom): readonly Operation[] {
   switch (random.integer(6)) {
     case 0:
@@ -275,7 +278,7 @@ function drawSurvivors(operations: readonly Operation[], random: SeededRandom): 
   }
 }
 
-/** Those of `operations` that are in `wanted`, and with each the earlier ones on an entry of its own. */
+/** Returns the `wanted` operations plus all earlier operations that touch the same entries. */
 function withEarlierOnSameEntry(
   operations: readonly Operation[],
   wanted: ReadonlySet<Operation>,
@@ -324,7 +327,7 @@ function notFound(path: string, action: string): DiskError {
   return new DiskError('NOT_FOUND', path, `Cannot ${action} ${path}: no such file or folder (simulated)`);
 }
 
-/** The names along a path. Relative paths begin at the root. */
+/** Splits a path into its components. Relative paths start at the root. */
 function namesOf(path: string): string[] {
   const names: string[] = [];
   for (const name of path.split('/')) {

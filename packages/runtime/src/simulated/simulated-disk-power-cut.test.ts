@@ -1,4 +1,4 @@
-// What a power cut leaves, and what it cannot take.
+// Tests which states the simulated disk can be in after a power loss.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -249,7 +249,7 @@ describe('a power cut', () => {
       fc.asyncProperty(fc.nat(), fc.array(step(), { maxLength: 30 }), async (seed, steps) => {
         let disk = new SimulatedDisk({ random: new SeededRandom(seed) });
         let file = await synced(disk, '/f', new Uint8Array(0));
-        // For each byte the values that it may have: one when it is durable.
+        // The allowed values of each byte. A durable byte has exactly one.
         let possible: Set<number>[] = [];
         let sizes = new Set([0]);
         for (const { kind, at, length, value } of steps) {
@@ -300,7 +300,9 @@ describe('a power cut', () => {
     ));
 });
 
-/** A durable write takes the sector of an older one along, which reaches beyond the size that is durable. */
+/**
+ * Regression case: a durable write shares a sector with an earlier write that extends past the durable size.
+ */
 const SECTOR_BEFORE_ITS_SIZE: Step[] = [
   { kind: 'write', at: 1433, length: 1128, value: 1 },
   { kind: 'writeDurably', at: 0, length: 1, value: 1 },
@@ -325,7 +327,7 @@ function step(): fc.Arbitrary<Step> {
   });
 }
 
-/** What `look` shows after `work` and a power cut, over many seeds: each outcome once, sorted. */
+/** Runs `work` and cuts the power, once per seed. Returns the distinct results of `inspect`, sorted. */
 async function outcomesOf(
   work: (disk: Disk) => Promise<unknown>,
   look: (disk: Disk) => Promise<string>,
@@ -348,7 +350,7 @@ async function afterCut(
   return look(disk.restart());
 }
 
-/** A file of this content, its name and bytes synced. */
+/** Creates a file and syncs both its content and its directory entry. */
 async function synced(disk: Disk, path: string, bytes: Uint8Array): Promise<DiskFile> {
   const file = await disk.open(path, { mode: 'create' });
   await file.write([bytes], 0);
@@ -357,7 +359,7 @@ async function synced(disk: Disk, path: string, bytes: Uint8Array): Promise<Disk
   return file;
 }
 
-/** The content of a file as runs `value*count`, which end at sector borders too. */
+/** Describes the content of a file as `value*count` runs. Runs also end at sector boundaries. */
 function contentOf(path: string): (disk: Disk) => Promise<string> {
   return async (disk) => {
     if (!(await disk.exists(path))) {

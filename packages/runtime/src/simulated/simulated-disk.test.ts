@@ -1,4 +1,5 @@
-// What else goes wrong with a simulated disk: the process dies, calls fail, space ends, bits flip.
+// Tests the simulated disk faults other than power loss: process crashes, failed calls, a full disk and bit
+// flips.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';

@@ -1,36 +1,34 @@
-// A Disk in memory that keeps no more than it promises. Everything that it does wrong is drawn from a seed.
+// An in-memory Disk that provides only the guarantees of the interface. All faults are derived from a seed.
 //
-// THE FAULT MODEL
+// Power loss (`powerCut`) affects all changes since the last sync, independently for each file:
+// - Each 512-byte sector reverts to its durable content, or to its content after any one of the writes to it.
+//   So writes may be kept, lost, torn at sector boundaries or reordered across sectors.
+// - The size reverts to the durable size, or to the size after any one change. If a size survives without its
+//   data, the file contains zeros. Stale data from other files is not modelled.
+// - Any subset of unsynced directory operations survives (see simulated-directory-tree.ts). Contents and
+//   names are independent: a synced file may lose its name, and a name may refer to an empty file.
+//   `makeDirectory` does not sync the parent.
+// - Any prefix of an in-flight write may have been applied. That prefix counts as unsynced.
 //
-// Power cut (`powerCut`). For each file on its own, of what was written, truncated or allocated since the last sync:
-//   - each 512-byte sector shows its durable content or that after any of the writes that touched it: writes are kept,
-//     lost, torn at sector borders, and reordered between sectors. Within a sector nothing is torn;
-//   - the size is the durable one or that after any of the changes. Where the size was kept and the bytes were not, there are
-//     zeros. (Not modelled: old bytes of other files in their place.)
-// Of the creations, renames and removals since the last sync of their folder any subset survives, each whole or not at all, and
-// those on one name in their order (simulated-directory-tree.ts says why). Contents and names are independent: a synced file may
-// have no name, a name may lead to an empty file. Making a folder is such an entry in its parent; `makeDirectory` syncs nothing.
-// A write on its way has happened not at all, wholly, or up to any byte, and is then as unsynced as any.
+// A process crash (`processCrash`) keeps all written data, but does not sync it, so a later power loss can
+// still drop it. Any prefix of an in-flight write may have been applied.
 //
-// Death of the process alone (`processCrash`). All that was written stays, but as unsynced as it was: a power cut later can
-// still take it. A write on its way has happened up to any byte.
+// After either event, calls from the old process have no effect and never settle, and its locks are released.
+// `restart` returns the disk for the next process.
 //
-// After either, whatever the old process still does is without effect, and its promises never settle, as it is no more. Locks
-// are free. `restart` gives the disk as the next process finds it.
+// Runtime faults (`faults`) can be scheduled for any operation or occur at a given rate:
+// - A failed write may have written any prefix.
+// - A failed sync treats its bytes as a power loss would, but marks them clean. The next sync succeeds
+//   without writing them. Reads return either the cached bytes or the bytes on the device.
+// - On a full disk (`setCapacity`), a write that grows a file may write a prefix before it fails. Overwrites
+//   always succeed. A file uses its full size, including holes. A removed file uses space until it is closed.
+// - A flipped bit (`flipBit`) is permanent, and reads do not report it.
+// - Latencies can be set and scaled.
 //
-// Failures while it runs (`faults`): any operation can fail by order or at a rate.
-//   - A failed write has written a part, up to any byte.
-//   - A failed sync leaves the bytes it covered as a power cut would, and counts them as clean: the next sync succeeds and
-//     writes none of them. Reads go on showing them, or show what the device has.
-//   - A full disk (`setCapacity`): a write that grows a file may write a part first. Overwriting always has room. Each file takes its
-//     size, holes too; a removed file takes it until it is closed.
-//   - A flipped bit (`flipBit`) is there for good, and no read reports it.
-//   - Latencies can be set and multiplied.
+// With a scheduler, each operation takes effect after a random latency, so concurrent operations complete in
+// any order. Without one, operations complete in call order after one microtask.
 //
-// Order: with a scheduler, each operation takes effect when its latency, drawn from the seed, is over; what is called at
-// once may happen in any order. Without one, operations complete one promise job later, in the order of their calls.
-//
-// Must stay true: what a successful sync covered survives every power cut, whatever came before or comes after.
+// Invariants: data covered by a successful sync survives every power loss.
 
 import assert from 'node:assert/strict';
 
@@ -52,19 +50,19 @@ import type { SimulatedScheduler } from './simulated-scheduler.ts';
 const DEFAULT_CAPACITY_BYTES = 2 ** 40;
 
 export interface SimulatedDiskOptions {
-  /** Orders the completions. Without it operations complete at once. */
+  /** Schedules completions. Without it, operations complete immediately. */
   readonly scheduler?: SimulatedScheduler;
-  /** Draws what goes wrong. Default: a fork of the scheduler's, or seed 0. */
+  /** The source of random faults. Defaults to a fork of the generator of the scheduler, or to seed 0. */
   readonly random?: SeededRandom;
-  /** Default: 1 TiB. */
+  /** The disk size in bytes. Defaults to 1 TiB. */
   readonly capacity?: number;
 }
 
-/** Where `flipBit` did it. */
+/** The location of a bit that `flipBit` changed. */
 export interface FlippedBit {
   readonly path: string;
   readonly position: number;
-  /** 0 to 7 */
+  /** The bit index, from 0 to 7. */
   readonly bit: number;
 }
 
@@ -83,22 +81,22 @@ export class SimulatedDisk implements Disk {
     this.#boot = this.#machine.boot;
   }
 
-  /** Orders failures and slowness. Lasts over restarts. */
+  /** Injects failures and latency. The configuration persists across restarts. */
   get faults(): SimulatedDiskFaults {
     return this.#machine.faults;
   }
 
-  /** How many operations have been begun since the disk was new. */
+  /** The number of operations started since the disk was created. */
   get operations(): number {
     return this.#machine.operations;
   }
 
-  /** Sets the size of the disk, in bytes; may be below what is used. */
+  /** Sets the disk size in bytes. It may be smaller than the space in use. */
   setCapacity(bytes: number): void {
     this.#machine.capacity = bytes;
   }
 
-  /** The power fails now. */
+  /** Simulates a power loss. */
   powerCut(): void {
     if (this.#boot === this.#machine.boot) {
       this.#machine.endProcess();
@@ -111,21 +109,21 @@ export class SimulatedDisk implements Disk {
     this.#machine.powerCut();
   }
 
-  /** The process is killed now; the machine runs on. */
+  /** Simulates a process crash while the machine keeps running. */
   processCrash(): void {
     assert.equal(this.#machine.boot, this.#boot, 'the process is dead already');
     this.#machine.endProcess();
   }
 
-  /** The disk as the next process finds it, after `powerCut` or `processCrash`. */
+  /** Returns the disk for the next process. Call it after `powerCut` or `processCrash`. */
   restart(): SimulatedDisk {
     assert.equal(this.#machine.boot, this.#boot + 1, 'restart comes once, after a power cut or crash');
     return new SimulatedDisk({}, this.#machine);
   }
 
   /**
-   * Flips one bit of a byte drawn from the files whose paths contain `where.path`, between the positions `from` and `to` (exclusive).
-   * Undefined when there is no such byte.
+   * Flips a random bit in a file whose path contains `where.path`, between the positions `from` and `to`
+   * (exclusive). Returns undefined if no file has a byte in that range.
    */
   flipBit(where: { path?: string; from?: number; to?: number } = {}): FlippedBit | undefined {
     const { random, tree } = this.#machine;
@@ -209,7 +207,7 @@ export class SimulatedDisk implements Disk {
     }));
   }
 
-  /** Leaves `PATH` and, while it is held, `PATH.owner` in the folder, as NodeDisk does. */
+  /** Creates `PATH` and, while the lock is held, `PATH.owner`, as NodeDisk does. */
   async lock(path: string): Promise<DiskLock> {
     const { locks, tree } = this.#machine;
     const ownerPath = `${path}.owner`;
@@ -235,7 +233,7 @@ export class SimulatedDisk implements Disk {
     };
   }
 
-  /** Simulated processes share nothing: it is held alone. */
+  /** In the simulation, a shared lock is also exclusive. */
   async lockShared(path: string): Promise<DiskLock> {
     const { locks } = this.#machine;
     await this.#metadata(path, 'lock', () => {

@@ -1,19 +1,19 @@
-// What goes wrong with a simulated device or service while it runs: failures that a test orders one by one, failures that come
-// at a rate drawn from the seed, and slowness. Which operations there are and how they can fail is said by whoever extends it.
+// Fault injection for a simulated device or service: scheduled failures, random failures at a given rate, and
+// latency. Subclasses define the operations and error codes.
 
 import type { SeededRandom } from './seeded-random.ts';
 import type { Latency } from './simulated-scheduler.ts';
 
-/** A failure that a test orders. */
+/** A failure that a test schedules. */
 export interface OrderedFault<Operation extends string, Code extends string> {
   readonly operation: Operation;
-  /** Only operations on a path (or key) that contains this text; default: all. */
+  /** Matches only operations whose path or key contains this text. Matches all by default. */
   readonly path?: string;
-  /** Lets this many matching operations pass first. Default 0. */
+  /** The number of matching operations that succeed first. Defaults to 0. */
   readonly after?: number;
-  /** Then fails this many; Infinity: all. Default 1. */
+  /** The number of matching operations that then fail. May be Infinity. Defaults to 1. */
   readonly times?: number;
-  /** Default: the first of those that come at a rate. */
+  /** Defaults to the first of the codes for random failures. */
   readonly code?: Code;
 }
 
@@ -29,18 +29,20 @@ export class SimulatedFaults<Operation extends string, Code extends string> {
   #latencies: Readonly<Record<Operation, Latency>>;
   #slowness = 1;
 
-  /** @param codes those of which failures that come at a rate have one, drawn from the seed */
+  /** @param codes the error codes from which random failures are drawn */
   constructor(latencies: Readonly<Record<Operation, Latency>>, codes: readonly [Code, ...Code[]]) {
     this.#latencies = latencies;
     this.#codes = codes;
   }
 
-  /** Orders a failure. */
+  /** Schedules a failure. */
   fail(fault: OrderedFault<Operation, Code>): void {
     this.#ordered.push({ ...fault, passing: fault.after ?? 0, failing: fault.times ?? 1 });
   }
 
-  /** From now on operations fail with these probabilities, from 0 to 1; those not named never do. */
+  /**
+   * Sets the failure probability of each operation, from 0 to 1. Omitted operations do not fail at random.
+   */
   setRates(rates: Partial<Record<Operation, number>>): void {
     this.#rates = rates;
   }
@@ -49,19 +51,22 @@ export class SimulatedFaults<Operation extends string, Code extends string> {
     this.#latencies = { ...this.#latencies, ...latencies };
   }
 
-  /** All latencies are multiplied by `factor` from now on; 1 is normal. */
+  /** Multiplies all latencies by `factor`. A factor of 1 restores normal speed. */
   slowDown(factor: number): void {
     this.#slowness = factor;
   }
 
-  /** Forgets all that was ordered: everything is healthy and fast again. */
+  /** Removes all scheduled failures, failure rates and the slowdown. */
   clear(): void {
     this.#ordered = [];
     this.#rates = {};
     this.#slowness = 1;
   }
 
-  /** How this operation fails, if it does. Counts the ordered failures down. */
+  /**
+   * Returns the error code with which this operation must fail, or undefined if it succeeds. Advances the
+   * counters of scheduled failures.
+   */
   next(operation: Operation, path: string, random: SeededRandom): Code | undefined {
     for (const fault of this.#ordered) {
       if (fault.operation !== operation || !path.includes(fault.path ?? '')) {

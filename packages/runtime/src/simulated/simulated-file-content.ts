@@ -1,52 +1,57 @@
-// One file as the operating system and the device see it: what reads show now, what a power cut would leave for certain, and
-// the changes between the two.
-//
+// Models the content of one file: what reads return now, what is durable, and the pending changes in between.
 //   durable  --- change 0 --- change 1 --- change 2 --->  current
 //                (write)      (resize)     (write)
 //
-// A sync moves `durable` up to the changes that were there when it began. A power cut takes, for each 512-byte sector on its
-// own, the content after some change (or none) that touched it, and for the size the size after some change (or none):
-// the versions that the page cache held, one of which the device got to. So a sector never shows a newer write without the older
-// ones in the same sector, and any combination across sectors can happen.
+// A sync advances `durable` through the changes that existed when the sync started. After a power loss, each
+// 512-byte sector independently holds its content after one of the changes that touched it, or its durable
+// content. The size is chosen in the same way. So writes stay ordered within a sector, but not across
+// sectors.
 //
-// A truncation goes with the size: when the size that is left is as new as the truncation, the bytes cut off are gone.
+// A truncation survives together with the size. If the surviving size is at least as recent as the
+// truncation, the truncated bytes are lost.
 //
-// Must stay true: a byte covered by a successful sync is in `durable`, and is changed there only by newer changes.
+// Invariants: a byte covered by a successful sync is in `durable`, and only newer changes can modify it
+// there.
 
 import type { SeededRandom } from './seeded-random.ts';
 import { SparseBytes } from './sparse-bytes.ts';
 
-/** What a device writes whole or not at all. */
+/** The unit that the device writes atomically. */
 export const SECTOR_BYTES = 512;
 
 interface Change {
   readonly sequence: number;
   /** Undefined for a resize. */
   readonly bytes: Uint8Array | undefined;
-  /** Where a write begins; of a resize that shrinks, the new size; of one that grows, Infinity. */
+  /** For a write, the start position. For a truncation, the new size. For an extension, Infinity. */
   readonly position: number;
-  /** Where a write ends. Comes down when a truncation below it has become durable. */
+  /** The end position of a write. It is lowered when a later truncation becomes durable. */
   end: number;
-  /** The file's size after the change. */
+  /** The file size after the change. */
   sizeAfter: number;
 }
 
-/** For each sector, the index of the last pending change of which it shows the content; -1 for none. */
+/** Maps a sector to the index of the last pending change that survives in it, or to -1 for none. */
 type SectorChoice = (sector: number) => number;
 
 interface Survival {
   readonly sectors: SectorChoice;
-  /** The index of the last pending change whose size counts; -1 for the durable size. */
+  /** The index of the pending change whose size survives, or -1 for the durable size. */
   readonly size: number;
 }
 
 export class SimulatedFileContent {
   #current = new SparseBytes();
   #durable = new SparseBytes();
-  /** `durable` may hold more: a sector reaches the device whole, before the size that shows all of it does. */
+  /**
+   * `durable` may be longer than this, because a full sector can reach the device before the new size does.
+   */
   #durableSize = 0;
   #pending: Change[] = [];
-  /** Sectors made durable by `syncWrite` ahead of older changes elsewhere: those up to this sequence are in `durable` already. */
+  /**
+   * For each sector that `syncLatestWrite` made durable out of order, the last sequence number that `durable`
+   * contains.
+   */
   readonly #floors = new Map<number, number>();
   #sequence = 0;
 
@@ -54,7 +59,7 @@ export class SimulatedFileContent {
     return this.#current.size;
   }
 
-  /** The sequence of the latest change: what a sync that begins now will cover. */
+  /** The sequence number of the latest change. A sync that starts now covers all changes up to it. */
   get sequence(): number {
     return this.#sequence;
   }
@@ -63,7 +68,7 @@ export class SimulatedFileContent {
     return this.#current.read(target, position);
   }
 
-  /** Writes a copy of `bytes`; not durable yet. */
+  /** Writes a copy of `bytes` without making it durable. */
   write(bytes: Uint8Array, position: number): void {
     if (bytes.length === 0) {
       return;
@@ -78,7 +83,7 @@ export class SimulatedFileContent {
     this.#add({ bytes: undefined, position: shrinks ? size : Infinity, end: Infinity });
   }
 
-  /** A sync of the whole file that began when `sequence` was the latest has succeeded. */
+  /** Completes a sync that covers all changes up to `sequence`. */
   sync(sequence: number): void {
     const covered = this.#takePending(sequence);
     this.#durable = this.#apply(covered, { sectors: () => Infinity, size: covered.length - 1 });
@@ -87,7 +92,7 @@ export class SimulatedFileContent {
     }
   }
 
-  /** Makes the latest change, a write, durable, with no more of the file than the device and the size need. */
+  /** Makes the latest write durable, together with only its sectors and the size that it needs. */
   syncLatestWrite(): void {
     const latest = this.#pending.at(-1);
     if (latest?.bytes === undefined) {
@@ -99,7 +104,7 @@ export class SimulatedFileContent {
     if (latest.end > this.#durableSize || truncated) {
       this.#syncSize();
     }
-    // The page cache hands the device whole sectors: older changes in the same ones go along.
+    // The page cache writes full sectors, so earlier changes to the same sectors also become durable.
     const first = Math.floor(latest.position / SECTOR_BYTES);
     const last = Math.floor((latest.end - 1) / SECTOR_BYTES);
     for (const change of this.#pending) {
@@ -114,8 +119,8 @@ export class SimulatedFileContent {
   }
 
   /**
-   * A sync that began at `sequence` has failed. What it covered reached the device or not, as at a power cut, but counts as clean from now
-   * on: no later sync writes it. Reads show it still, or, when `evicted`, what the device has.
+   * Fails a sync that covers all changes up to `sequence`. They survive as they would in a power loss, but
+   * are marked clean, so no later sync writes them. Reads still return them unless `evicted` is set.
    */
   failSync(sequence: number, random: SeededRandom, evicted: boolean): void {
     const covered = this.#takePending(sequence);
@@ -132,7 +137,7 @@ export class SimulatedFileContent {
     }
   }
 
-  /** The power fails: from now on reads show what has survived. */
+  /** Simulates a power loss. Subsequent reads return the surviving content. */
   powerCut(random: SeededRandom): void {
     const lost = this.#takePending(Infinity);
     this.#durable = this.#apply(lost, this.#drawSurvival(lost, random));
@@ -140,7 +145,7 @@ export class SimulatedFileContent {
     this.#floors.clear();
   }
 
-  /** Flips one bit, on the device and in what is read. */
+  /** Flips one bit in both the current and the durable content. */
   flipBit(position: number, bit: number): void {
     const byte = new Uint8Array(1);
     for (const bytes of [this.#current, this.#durable]) {
@@ -156,13 +161,13 @@ export class SimulatedFileContent {
     this.#pending.push({ ...change, sequence: this.#sequence, sizeAfter: this.#current.size });
   }
 
-  /** Takes the changes up to `sequence` out of the pending ones. */
+  /** Removes and returns the pending changes up to `sequence`. */
   #takePending(sequence: number): Change[] {
     const rest = this.#pending.findIndex((change) => change.sequence > sequence);
     return this.#pending.splice(0, rest === -1 ? this.#pending.length : rest);
   }
 
-  /** Makes the present size, and the truncations that led to it, durable. */
+  /** Makes the current size and all pending truncations durable. */
   #syncSize(): void {
     const kept: Change[] = [];
     for (const change of this.#pending) {
@@ -186,7 +191,7 @@ export class SimulatedFileContent {
     this.#durableSize = size;
   }
 
-  /** The durable content with those parts of `changes` applied that survive. */
+  /** Applies the surviving parts of `changes` to the durable content. */
   #apply(changes: readonly Change[], survival: Survival): SparseBytes {
     const result = this.#durable;
     const size = survival.size < 0 ? this.#durableSize : changes[survival.size]!.sizeAfter;
@@ -202,7 +207,7 @@ export class SimulatedFileContent {
     return result;
   }
 
-  /** Applies the parts of a write that lie in the sectors that are `wanted` and do not have them yet. */
+  /** Applies a write to those `wanted` sectors that do not contain it yet. */
   #applySectors(target: SparseBytes, change: Change, wanted: (sector: number) => boolean): void {
     if (change.bytes === undefined) {
       return;
@@ -217,24 +222,24 @@ export class SimulatedFileContent {
     }
   }
 
-  /** Draws what is left of `changes`; see the kinds below, each of which an order of write-back can lead to. */
+  /** Randomly chooses which changes survive. Each case models one possible write-back order. */
   #drawSurvival(changes: readonly Change[], random: SeededRandom): Survival {
     const count = changes.length;
     switch (random.integer(8)) {
       case 0: // Nothing was written back.
         return { sectors: () => -1, size: -1 };
-      case 1: // All was.
+      case 1: // Everything was written back.
         return { sectors: () => count - 1, size: count - 1 };
       case 2:
       case 3: {
-        // In order, up to a change that is torn.
+        // Changes were written back in order, and the last one is torn.
         const torn = random.integer(count + 1);
         const choice = memo(() => (random.integer(2) === 0 ? torn : torn - 1));
         return { sectors: choice, size: Math.min(count, torn + random.integer(2)) - 1 };
       }
       case 4:
       case 5: {
-        // Each change whole or not at all.
+        // Each change survives completely or not at all.
         const kept = changes.map(() => random.integer(2) === 0);
         const touching = touchingChanges(changes);
         return {
@@ -243,7 +248,7 @@ export class SimulatedFileContent {
         };
       }
       default: {
-        // Each sector for itself.
+        // Each sector survives independently.
         const touching = touchingChanges(changes);
         return {
           sectors: memo((sector) => {
@@ -257,7 +262,7 @@ export class SimulatedFileContent {
   }
 }
 
-/** For each sector the indexes of the writes that touch it, in order. */
+/** Maps each sector to the indexes of the writes that touch it, in order. */
 function touchingChanges(changes: readonly Change[]): Map<number, number[]> {
   const touching = new Map<number, number[]>();
   for (const [index, change] of changes.entries()) {
@@ -277,7 +282,7 @@ function touchingChanges(changes: readonly Change[]): Map<number, number[]> {
   return touching;
 }
 
-/** A choice made once a sector. */
+/** Memoizes the choice for each sector. */
 function memo(choose: SectorChoice): SectorChoice {
   const chosen = new Map<number, number>();
   return (sector) => {

@@ -1,6 +1,6 @@
-// A handle on a file of a simulated machine. Operations take effect when they complete, not when they are called: a
-// buffer that is changed before its write has resolved is written changed, and of two overlapping writes at once the
-// seed decides which comes last.
+// A file handle on a simulated disk. Operations take effect on completion, not when they are called. So
+// modifying a buffer before its write resolves changes the written data, and the seed determines the order of
+// concurrent writes.
 
 import assert from 'node:assert/strict';
 
@@ -64,7 +64,7 @@ export class SimulatedFile implements DiskFile {
     });
   }
 
-  /** Like NodeDisk's: durable when it resolves, and the old size again when there is no room. */
+  /** As with NodeDisk, the new size is durable on success, and the old size is restored on failure. */
   allocate(size: number): Promise<void> {
     return this.#use('resize', 'allocate', () => {
       this.#checkWritable('allocate');
@@ -132,7 +132,7 @@ export class SimulatedFile implements DiskFile {
     });
   }
 
-  /** Writes all, or, when a fault is due or the space ends, a part, and throws. */
+  /** Writes all bytes. On an injected fault or a full disk, writes a random prefix and throws. */
   #writeWhatFits(bytes: Uint8Array, position: number): void {
     const machine = this.#machine;
     const content = this.#node.content;
@@ -157,7 +157,7 @@ export class SimulatedFile implements DiskFile {
     this.#node.content.resize(size);
   }
 
-  /** The size, up to `wanted`, that the file can have with the space there is. */
+  /** Returns the largest file size, up to `wanted`, that the free space allows. */
   #room(wanted: number): number {
     const size = this.#node.content.size;
     return wanted <= size ? wanted : Math.min(wanted, size + this.#machine.free);

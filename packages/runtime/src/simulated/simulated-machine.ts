@@ -1,5 +1,5 @@
-// What the disks and files of one simulated machine share: the folders, the faults, the space, the seed, and which
-// operations are on their way. SimulatedDisk is one boot of it.
+// The state of a simulated disk that persists across restarts: the directory tree, faults, capacity, random
+// generator and in-flight writes. Each SimulatedDisk is the view of one process on it.
 
 import { DiskError } from '../disk.ts';
 import type { SeededRandom } from './seeded-random.ts';
@@ -13,9 +13,9 @@ const FAULT_TEXT: Readonly<Record<FaultCode, string>> = {
   DENIED: 'permission denied (simulated)',
 };
 
-/** A write that was begun and has not completed: if all ends now, it may have happened in part. */
+/** A write that has started but not completed. A crash may apply any prefix of it. */
 export interface WriteInFlight {
-  /** All bytes of it, as they are now. */
+  /** Returns the current content of the write buffers. */
   bytes(): Uint8Array;
   apply(bytes: Uint8Array): void;
 }
@@ -28,9 +28,9 @@ export class SimulatedMachine {
   readonly writesInFlight = new Set<WriteInFlight>();
   readonly locks = new Set<string>();
   capacity: number;
-  /** Counts the boots: what belongs to an earlier one is dead. */
+  /** Incremented whenever the process dies. Handles from an earlier boot no longer work. */
   boot = 0;
-  /** How many operations have been begun. */
+  /** The number of operations started. */
   operations = 0;
   #files = new Set<FileNode>();
 
@@ -41,8 +41,8 @@ export class SimulatedMachine {
   }
 
   /**
-   * Begins an operation: `complete` runs when its latency is over and gives the result or throws. If the boot ends before, the promise never
-   * settles: whoever waits for it is no more.
+   * Starts an operation. `complete` runs after its latency and produces the result. If the process dies
+   * first, the promise never settles.
    */
   perform<T>(operation: DiskOperation, boot: number, complete: () => T): Promise<T> {
     this.operations += 1;
@@ -68,7 +68,7 @@ export class SimulatedMachine {
     });
   }
 
-  /** Throws the failure that is due for this operation, if one is. */
+  /** Throws if a fault is injected for this operation. */
   checkFault(operation: DiskOperation, path: string, action: string): void {
     const code = this.faults.next(operation, path, this.random);
     if (code !== undefined) {
@@ -80,12 +80,12 @@ export class SimulatedMachine {
     return new DiskError(code, path, `Cannot ${action} ${path}: ${FAULT_TEXT[code]}`);
   }
 
-  /** Counts a file's bytes as used from now on. */
+  /** Includes a file in the used space. */
   watch(file: FileNode): void {
     this.#files.add(file);
   }
 
-  /** Bytes in files that have a name or are open. */
+  /** The total size of all files that have a name or an open handle. */
   get used(): number {
     let used = 0;
     for (const file of this.#files) {
@@ -102,7 +102,10 @@ export class SimulatedMachine {
     return Math.max(0, this.capacity - this.used);
   }
 
-  /** The process is gone: writes on their way have happened in part, its locks are free, its handles dead. */
+  /**
+   * Simulates process death: applies a prefix of each in-flight write, releases the locks and invalidates the
+   * handles.
+   */
   endProcess(): void {
     for (const write of this.writesInFlight) {
       const bytes = write.bytes();
@@ -118,7 +121,7 @@ export class SimulatedMachine {
     this.#forgetUnnamed();
   }
 
-  /** The power is gone: what was not durable is kept, lost or torn. */
+  /** Simulates a power loss, which keeps, loses or tears each unsynced change. */
   powerCut(): void {
     this.tree.powerCut(this.random);
     this.#forgetUnnamed();

@@ -1,4 +1,5 @@
-// What goes wrong with a simulated network, and what it does to those who rely on more than they may.
+// Tests the faults of the simulated network, and that it exposes code that relies on more than Network
+// guarantees.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -33,7 +34,7 @@ interface World {
   readonly atServer: Log;
 }
 
-/** A connection from the host `client` to the host `server`. */
+/** Creates a connection from host `client` to host `server`. */
 async function world(seed: number): Promise<World> {
   const scheduler = SimulatedScheduler.fromSeed(seed);
   const network = new SimulatedNetwork({ scheduler });

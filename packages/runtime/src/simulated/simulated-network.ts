@@ -1,17 +1,19 @@
-// A Network in memory between named hosts, all of whose timing is drawn from a seed.
+// An in-memory Network between named hosts. All timing is derived from a seed.
 //
-// THE FAULT MODEL
-//   - Every chunk takes a latency of its own, but bytes stay in order. Writes are cut into chunks at any border and joined across writes
-//     (simulated-pipe.ts).
-//   - `partition(a, b)`: nothing passes between the two hosts. Nothing is lost either: as with TCP it arrives after `heal`, unless
-//     an end gives up before. Connecting fails with ETIMEDOUT.
-//   - `cut(a, b)`: the connections between two hosts break at once. Both ends learn of it (ECONNRESET) each after a latency; what was
-//     on its way is lost.
-//   - `crash(host)`: its listeners and connections are gone; its handlers are not called any more; its peers see ECONNRESET.
-//   - `destroy` reaches the peer as an orderly end or as ECONNRESET, as the seed has it.
-//   - `slowDown(factor)`: all latencies are multiplied.
+// Fault model:
+// - Each chunk has its own latency, but bytes stay in order. Writes are split and coalesced at arbitrary
+//   boundaries (simulated-pipe.ts).
+// - `partition(a, b)` blocks traffic between two hosts. As with TCP, the data arrives after `heal` unless one
+//   end closes first. New connections fail with ETIMEDOUT.
+// - `resetConnections(a, b)` breaks the connections between two hosts and drops in-flight data. Each end sees
+//   ECONNRESET after a latency.
+// - `crash(host)` removes the listeners and connections of a host. Its handlers are no longer called, and its
+//   peers see ECONNRESET.
+// - `destroy` reaches the peer as either a graceful close or ECONNRESET, depending on the seed.
+// - `slowDown(factor)` multiplies all latencies.
 //
-// An end that hears of the other's end is over at once, as the real one: there are no half-open connections.
+// As in NodeNetwork, there are no half-open connections. One end closes as soon as it learns that its peer
+// has closed.
 
 import type { Address, Connection, ConnectionHandler, Listener, Network } from '../network.ts';
 import type { SeededRandom } from './seeded-random.ts';
@@ -21,19 +23,19 @@ import type { SimulatedWire } from './simulated-wire.ts';
 
 const DEFAULT_LATENCY: Latency = { minMs: 0.02, maxMs: 0.5 };
 
-/** How long connecting through a partition takes to fail. */
+/** The time after which a connection attempt across a network partition fails. */
 const CONNECT_TIMEOUT_MS = 10_000;
 
 const FIRST_FREE_PORT = 32_768;
 
-/** The host that SimulatedNetwork itself speaks for. */
+/** The source host of connections opened with `SimulatedNetwork.connect`. */
 const DEFAULT_HOST = '127.0.0.1';
 
 export interface SimulatedNetworkOptions {
   readonly scheduler: SimulatedScheduler;
-  /** Default: a fork of the scheduler's. */
+  /** Defaults to a fork of the generator of the scheduler. */
   readonly random?: SeededRandom;
-  /** Of each chunk, one way. Default 0.02 to 0.5 ms. */
+  /** The one-way latency of each chunk. Defaults to 0.02 to 0.5 ms. */
   readonly latency?: Latency;
 }
 
@@ -50,7 +52,7 @@ export class SimulatedNetwork implements Network {
   readonly #listeners = new Map<string, Accept>();
   readonly #ties = new Set<Tie>();
   readonly #partitions = new Set<string>();
-  /** How often the process of each host has died. */
+  /** The number of crashes of each host. */
   readonly #crashes = new Map<string, number>();
   readonly #wire: SimulatedWire;
   #latency: Latency;
@@ -77,7 +79,7 @@ export class SimulatedNetwork implements Network {
     };
   }
 
-  /** The network as the named host sees it: connections that it opens come from there. */
+  /** Returns a view of the network whose connections originate from the named host. */
   host(name: string): Network {
     return {
       listen: (address, accept) => this.listen(address, accept),
@@ -111,12 +113,12 @@ export class SimulatedNetwork implements Network {
     this.#latency = latency;
   }
 
-  /** All latencies are multiplied by `factor` from now on; 1 is normal. */
+  /** Multiplies all latencies by `factor`. A factor of 1 restores normal speed. */
   slowDown(factor: number): void {
     this.#slowness = factor;
   }
 
-  /** Lets nothing pass between two hosts until `heal`. */
+  /** Blocks all traffic between two hosts until `heal` is called. */
   partition(one: string, other: string): void {
     this.#partitions.add(pairKey(one, other));
     this.#block(one, other, true);
@@ -137,7 +139,10 @@ export class SimulatedNetwork implements Network {
     }
   }
 
-  /** The process on this host dies: it hears nothing more, and its peers are reset. */
+  /**
+   * Simulates a crash of the process on this host. It receives no further callbacks, and its peers see
+   * ECONNRESET.
+   */
   crash(host: string): void {
     this.#crashes.set(host, (this.#crashes.get(host) ?? 0) + 1);
     for (const key of this.#listeners.keys()) {
@@ -160,7 +165,7 @@ export class SimulatedNetwork implements Network {
     open: (connection: Connection) => ConnectionHandler,
   ): Promise<Connection> {
     const target = `${to.host}:${to.port}`;
-    // A process that dies while it connects never hears of it.
+    // If the process crashes while connecting, the connection is never reported to it.
     const crashes = this.#crashes.get(from);
     return new Promise((resolve, reject) => {
       if (this.#partitions.has(pairKey(from, to.host))) {

@@ -1,23 +1,24 @@
-// An ObjectStore in memory that keeps no more than it promises. Everything that it does wrong is drawn from a seed.
+// An in-memory ObjectStore that provides only the guarantees of the interface. All faults are derived from a
+// seed.
 //
-//   put ---latency---> the object is there ---latency---> resolved        the same for get, list, remove
+//   put ---latency---> object is stored ---latency---> resolved        (likewise for get, list and remove)
 //
-// THE FAULT MODEL (`faults`: by order or at a rate; the caller sees UNAVAILABLE for the first three)
-//   FAILED    nothing has happened, and the caller knows soon
-//   LOST      it has happened, and the answer never comes: the caller gives up after the time limit
-//   LATE      the caller gives up after the time limit; then it happens, within a minute. A `put` brings back what was removed in between
-//   REFUSED   nothing has happened, and trying again does not help
-// A `remove` that fails in one of these ways may have removed, or remove, some of the objects only.
-// `setAvailable(false)`: every request fails in one of the first three ways until `setAvailable(true)`.
-// Latencies can be set and multiplied.
+// Faults can be scheduled or occur at a given rate (`faults`). The caller sees UNAVAILABLE for the first
+// three.
+// - FAILED: the request has no effect and fails quickly.
+// - LOST: the request takes effect, but the response is lost and the caller times out.
+// - LATE: the caller times out, and the request takes effect up to a minute later. A late `put` can recreate
+//   a deleted object.
+// - REFUSED: the request has no effect and fails permanently.
 //
-// It finds mistakes in whoever writes, and ends the whole run with them, as a caller might take them for one more error of the store:
-//   - a key that is written again with other bytes, even after the object was removed (except by conditional writes);
-//   - bytes that change while they are being written.
+// A LOST or LATE `remove` may delete only some of its objects. After `setAvailable(false)`, every request is
+// FAILED, LOST or LATE. Latencies can be set and scaled. Without a scheduler, each latency is one microtask.
 //
-// Without a scheduler every latency is one promise job: for tests that have no simulated time.
+// Two caller bugs abort the entire run, because the caller could mistake a rejection for a storage error:
+// - An unconditional write reuses a key for different bytes, even after the object was deleted.
+// - The bytes change while they are being written.
 //
-// Must stay true: what a resolved `put` wrote is there for every `get` and `list` from then on, until it is removed.
+// Invariants: after `put` resolves, every `get` and `list` sees the object until it is deleted.
 
 import assert from 'node:assert/strict';
 import { hash } from 'node:crypto';
@@ -38,7 +39,7 @@ export type ObjectOperation = 'put' | 'get' | 'remove' | 'list';
 
 export type ObjectFault = 'FAILED' | 'LOST' | 'LATE' | 'REFUSED';
 
-/** About S3 from within its region. */
+/** Typical latencies of S3 within one region. */
 const LATENCIES: Readonly<Record<ObjectOperation, Latency>> = {
   put: { minMs: 8, maxMs: 60 },
   get: { minMs: 5, maxMs: 40 },
@@ -46,7 +47,7 @@ const LATENCIES: Readonly<Record<ObjectOperation, Latency>> = {
   list: { minMs: 10, maxMs: 60 },
 };
 
-/** How long after the caller gave up a LATE request can still take effect. */
+/** The delay between the timeout of a LATE request and its effect. */
 const LATE: Latency = { minMs: 0, maxMs: 60_000 };
 
 const DEFAULT_TIME_LIMIT_MS = 10_000;
@@ -54,23 +55,23 @@ const DEFAULT_TIME_LIMIT_MS = 10_000;
 const MAX_LISTED = 1000;
 
 export interface SimulatedObjectStoreOptions {
-  /** Orders what happens. Without it everything happens at once. */
+  /** Schedules completions. Without it, requests complete immediately. */
   readonly scheduler?: SimulatedScheduler;
-  /** Draws what goes wrong. Default: a fork of the scheduler's, or seed 0. */
+  /** The source of random faults. Defaults to a fork of the generator of the scheduler, or to seed 0. */
   readonly random?: SeededRandom;
-  /** After this callers give up waiting for an answer. Default: ten seconds. */
+  /** The request timeout. Defaults to 10,000 ms. */
   readonly timeLimitMs?: number;
 }
 
 export class SimulatedObjectStore implements ObjectStore {
   readonly name = 'the simulated object store';
   readonly faults = new SimulatedFaults<ObjectOperation, ObjectFault>(LATENCIES, ['FAILED', 'LOST', 'LATE']);
-  /** How many requests of each kind there were. */
+  /** The number of requests of each kind. */
   readonly requests: Record<ObjectOperation, number> = { put: 0, get: 0, remove: 0, list: 0 };
   /** Changes what a `get` returns, without changing what is stored. `start` is that of the range. */
   tamper: ((key: string, bytes: Uint8Array, start: number) => Uint8Array) | undefined;
   readonly #objects = new Map<string, Uint8Array>();
-  /** Of every key that was ever written a digest of its bytes. */
+  /** The digest of the content of every key that was ever written. */
   readonly #written = new Map<string, string>();
   readonly #scheduler: SimulatedScheduler | undefined;
   readonly #random: SeededRandom;
@@ -84,7 +85,7 @@ export class SimulatedObjectStore implements ObjectStore {
     this.#timeLimit = { minMs: limitMs, maxMs: limitMs };
   }
 
-  /** What it holds now, by key. */
+  /** The stored objects by key. */
   get objects(): ReadonlyMap<string, Uint8Array> {
     return this.#objects;
   }
@@ -93,14 +94,15 @@ export class SimulatedObjectStore implements ObjectStore {
     this.#available = available;
   }
 
-  /** The store as one process sees it, which can die. */
+  /** Returns a view of the store for one process, which can be killed. */
   forProcess(): SimulatedProcessObjectStore {
     return new SimulatedProcessObjectStore(this);
   }
 
   put(key: string, body: readonly Uint8Array[], options: PutOptions = {}): Promise<void> {
     assertObjectKey(key);
-    // What is on its way lands as it was, even when the caller has given up and uses the memory for something else.
+    // Copy the body, because a late write must store the original bytes even if the caller has reused its
+    // buffer.
     const sent = Buffer.concat(body);
     let waiting = true;
     const landing = this.#request('put', key, () => {
@@ -168,10 +170,10 @@ export class SimulatedObjectStore implements ObjectStore {
   }
 
   close(): void {
-    // There are no connections.
+    // Nothing to close.
   }
 
-  /** @param effect what the store does; `whole` is false when it may do a part of it */
+  /** @param effect applies the request. If `complete` is false, it may apply only a part. */
   #request<T>(operation: ObjectOperation, key: string, effect: (whole: boolean) => T): Promise<T> {
     this.requests[operation] += 1;
     const fault = this.#available
@@ -214,7 +216,7 @@ export class SimulatedObjectStore implements ObjectStore {
   }
 }
 
-/** After `kill` the process hears of nothing any more; what it had asked for happens all the same. */
+/** After `kill`, no request of this process settles, but requests already sent still take effect. */
 export class SimulatedProcessObjectStore implements ObjectStore {
   readonly name: string;
   readonly #world: SimulatedObjectStore;
@@ -242,7 +244,7 @@ export class SimulatedProcessObjectStore implements ObjectStore {
   }
 
   close(): void {
-    // There are no connections.
+    // Nothing to close.
   }
 
   kill(): void {
@@ -261,7 +263,10 @@ export class SimulatedProcessObjectStore implements ObjectStore {
   }
 }
 
-/** What the store answers. A mistake of the caller is no answer: it goes on up, out of the scheduler. */
+/**
+ * Captures the result or ObjectStoreError of `effect`. Other errors indicate a caller bug and propagate out
+ * of the scheduler.
+ */
 function outcomeOf<T>(effect: () => T): { readonly value: T } | { readonly error: ObjectStoreError } {
   try {
     return { value: effect() };

@@ -1,38 +1,42 @@
 // One direction of a simulated connection.
 //
-//   write ---> [ unsent ] ---chunk, latency---> [ on its way ] ---> [ arrived ] ---> data
-//               memory of                        at most WINDOW_BYTES, as long as
-//               the sender                       the receiver does not take them
+//   write ---> [ unsent ] ---chunk, latency---> [ in flight ] ---> [ arrived ] ---> data
+//               buffers of                       together at most WINDOW_BYTES
+//               the sender
 //
-// Bytes are cut into chunks at borders that the seed draws, whatever the writes were, and arrive in order. A receiver that
-// pauses fills the window; then bytes stay unsent, which is how the sender learns of it.
+// Bytes are split into chunks at random boundaries, regardless of the writes, and arrive in order. If the
+// receiver pauses, the window fills up and further bytes stay unsent, which signals backpressure to the
+// sender.
 //
-// Hostile on purpose: a buffer is copied when its bytes leave, so that one changed too early is sent changed; and what `data`
-// was given is overwritten as soon as it returns, so that a receiver that keeps it notices.
+// The pipe deliberately exposes buffer misuse. It copies a write buffer only when it sends the bytes, so
+// early modifications are visible. It overwrites a read buffer as soon as `data` returns.
 
 import type { SeededRandom } from './seeded-random.ts';
 
-/** Bytes that may be between sender and receiver, as the socket buffers of a real connection. */
+/** The maximum number of bytes between sender and receiver. Models the socket buffers. */
 const WINDOW_BYTES = 64 * 1024;
 
-/** The sender waits until the window has room for this much, or for all that it has: else a full window would be refilled in crumbs. */
+/**
+ * The sender waits until this many bytes, or all of its unsent bytes, fit into the window. This avoids many
+ * tiny chunks.
+ */
 const SENDABLE_BYTES = WINDOW_BYTES / 4;
 
-/** What a chunk may be at most, drawn for each: single bytes and header-sized pieces are as likely as large ones. */
+/** The size limits from which each chunk draws one. They include single bytes and header-sized chunks. */
 const CHUNK_LIMITS = [1, 7, 100, 1460, ...new Array<number>(12).fill(WINDOW_BYTES)];
 
-/** What bytes become once `data` has returned. */
+/** The value with which a read buffer is filled after `data` returns. */
 const REUSED_BYTE = 0xdb;
 
 export interface PipeEnds {
   /** Runs `arrive` after a latency. */
   travel(arrive: () => void): void;
-  /** Whether the receiver takes bytes now. */
+  /** Whether the receiver currently accepts data. */
   ready(): boolean;
   receive(bytes: Uint8Array): void;
-  /** All bytes have been received, and the sender has ended. */
+  /** Called when the sender has closed and all bytes have been received. */
   receiveEnd(): void;
-  /** All bytes have left. */
+  /** Called when no unsent bytes remain. */
   allSent(): void;
 }
 
@@ -59,7 +63,7 @@ export class SimulatedPipe {
     return this.#unsent;
   }
 
-  /** @param sent called when all of the buffers have left, or never will */
+  /** @param onSent called when all buffers have been sent or discarded */
   write(buffers: readonly Uint8Array[], sent?: () => void): void {
     for (const buffer of buffers) {
       if (buffer.length > 0) {
@@ -75,20 +79,20 @@ export class SimulatedPipe {
     this.#tellSent();
   }
 
-  /** Calls back whoever waits for bytes that have left, or were dropped. */
+  /** Calls the callbacks of all writes that have been sent or discarded. */
   #tellSent(): void {
     while (this.#waiting.length > 0 && this.#waiting[0]!.upTo <= this.#written - this.#unsent) {
       this.#waiting.shift()!.sent();
     }
   }
 
-  /** Sends an end behind what was written. */
+  /** Sends an end-of-stream marker after the queued bytes. */
   end(): void {
     this.#ending = true;
     this.#send();
   }
 
-  /** Drops what has not left yet and sends nothing more but, when `orderly`, an end. */
+  /** Discards unsent bytes. If `graceful` is set, sends an end-of-stream marker. */
   abandon(orderly: boolean): void {
     this.#drop();
     if (orderly) {
@@ -96,7 +100,7 @@ export class SimulatedPipe {
     }
   }
 
-  /** The connection is over: nothing arrives any more. */
+  /** Closes the pipe. Nothing more is delivered. */
   close(): void {
     this.#closed = true;
     this.#drop();
@@ -108,7 +112,7 @@ export class SimulatedPipe {
     this.#tellSent();
   }
 
-  /** Nothing leaves or arrives while blocked; nothing is lost. */
+  /** While blocked, the pipe neither sends nor delivers data, and loses none. */
   setBlocked(blocked: boolean): void {
     this.#blocked = blocked;
     if (!blocked) {
@@ -117,7 +121,7 @@ export class SimulatedPipe {
     }
   }
 
-  /** Hands what has arrived to the receiver, as long as it takes it. */
+  /** Delivers arrived chunks while the receiver accepts them. */
   deliver(): void {
     while (!this.#closed && !this.#blocked && this.#ends.ready()) {
       const item = this.#arrived.shift();
@@ -143,7 +147,7 @@ export class SimulatedPipe {
     while (this.#unsent > 0 && WINDOW_BYTES - this.#window >= Math.min(this.#unsent, SENDABLE_BYTES)) {
       const limit = CHUNK_LIMITS[this.#random.integer(CHUNK_LIMITS.length)]!;
       const most = Math.min(limit, this.#unsent, WINDOW_BYTES - this.#window);
-      // Large limits take all there is half of the time, or large transfers would come in crumbs only.
+      // Use the maximum size half of the time, so that large transfers also get large chunks.
       const length = this.#random.integer(2) === 0 ? most : 1 + this.#random.integer(most);
       this.#window += length;
       this.#launch(this.#take(length));
@@ -162,7 +166,7 @@ export class SimulatedPipe {
 
   #launch(item: Uint8Array | 'end'): void {
     this.#travelling.push(item);
-    // Whichever latency is over first lets the first arrive: the order is kept.
+    // Whichever timer fires first delivers the oldest chunk, which preserves the order.
     this.#ends.travel(() => {
       this.#arrived.push(this.#travelling.shift()!);
       this.deliver();

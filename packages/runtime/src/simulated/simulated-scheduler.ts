@@ -1,42 +1,43 @@
-// Runs a whole simulated world, promises included, from one seed.
-//
+// Runs a simulation, including its promises, deterministically from one seed.
 //   SimulatedDisk, SimulatedNetwork --latency--> SimulatedClock <--timers-- the code under test
 //                                                     |
 //                                            SimulatedScheduler.run: one callback, let promises settle, next
 //
-// Simulated I/O completes by timers on the simulated clock, after latencies drawn from the seed: this alone decides the
-// order in which operations complete. Between two callbacks the driver waits for a real setImmediate. Node runs that only when
-// the queues of promise jobs and of process.nextTick are empty, so however long a chain of awaits is, it has come to its next
-// simulated wait, or its end, by then. This is as in the real program, where promises settle between two I/O callbacks.
+// Simulated I/O completes through timers on the simulated clock, so the seeded latencies alone determine the
+// completion order. Between two callbacks, the scheduler waits for a real setImmediate, which runs only after
+// the microtask and nextTick queues are empty. By then, every chain of awaits has finished or reached its
+// next simulated wait, just as between two real I/O callbacks.
 //
-// Must stay true: the code under test waits for nothing but the simulated world and promises. Real I/O, real timers and work
-// in Node's thread pool (async zlib, async crypto, dynamic import) end at times that no seed decides.
+// Invariants: the code under test awaits only promises and simulated resources. Real I/O, real timers and
+// thread pool work (async zlib, async crypto, dynamic import) would make the run nondeterministic.
 
 import assert from 'node:assert/strict';
 
 import { SeededRandom } from './seeded-random.ts';
 import { SimulatedClock } from './simulated-clock.ts';
 
-/** Latencies are multiples of this, so that some completions coincide and are handled as one group, as in a poll of real I/O. */
+/**
+ * Latencies are multiples of this step, so that some completions coincide as they do in one poll of real I/O.
+ */
 const LATENCY_STEP_MS = 0.01;
 
-/** How long (in simulated time) `run` and `runUntilIdle` go on before they call it a hang. */
+/** The simulated time after which `run` and `runUntilIdle` report a hang. */
 const DEFAULT_LIMIT_MS = 600_000;
 
-/** A latency is drawn uniformly from `minMs` to `maxMs`, both included. */
+/** A latency range. Values are uniformly distributed from `minMs` to `maxMs`, inclusive. */
 export interface Latency {
   readonly minMs: number;
   readonly maxMs: number;
 }
 
 export interface RunLimit {
-  /** Simulated milliseconds after which the run is given up with an error. Default: ten minutes. */
+  /** The simulated milliseconds after which the run fails. Defaults to ten minutes. */
   readonly limitMs?: number;
 }
 
 export class SimulatedScheduler {
   readonly clock: SimulatedClock;
-  /** Where the latencies come from. Simulated parts take generators of their own from it with `fork`. */
+  /** The root generator. Each simulated component derives its own generator with `fork`. */
   readonly random: SeededRandom;
 
   constructor(options: { readonly clock: SimulatedClock; readonly random: SeededRandom }) {
@@ -44,7 +45,7 @@ export class SimulatedScheduler {
     this.random = options.random;
   }
 
-  /** A clock, a generator and a scheduler, all from one seed. */
+  /** Creates a scheduler with a new clock and a generator for `seed`. */
   static fromSeed(seed: number): SimulatedScheduler {
     return new SimulatedScheduler({ clock: new SimulatedClock(), random: new SeededRandom(seed) });
   }
@@ -57,14 +58,17 @@ export class SimulatedScheduler {
     return delay;
   }
 
-  /** Runs the world until `work` has settled, and gives its result. Throws when it cannot settle any more, or not within the limit. */
+  /**
+   * Runs the simulation until `work` settles, and returns its result. Throws if it does not settle within the
+   * limit.
+   */
   async run<T>(work: Promise<T>, limit: RunLimit = {}): Promise<T> {
     let settled = false;
     const watched = work.finally(() => {
       settled = true;
     });
     watched.catch(() => {
-      // `work` itself is given back below; this only keeps the copy from counting as unhandled.
+      // The caller receives the rejection through `work`. This only prevents an unhandled rejection.
     });
     await this.#drive(limit.limitMs ?? DEFAULT_LIMIT_MS, () => settled);
     assert(
@@ -74,12 +78,15 @@ export class SimulatedScheduler {
     return work;
   }
 
-  /** Runs the world for `ms` of simulated time. */
+  /** Runs the simulation for `ms` of simulated time. */
   async runFor(ms: number): Promise<void> {
     await this.#drive(ms, () => false);
   }
 
-  /** Runs the world until nothing waits any more. Throws when that does not come within the limit (a periodic timer, say). */
+  /**
+   * Runs the simulation until no callback is pending. Throws if that does not happen within the limit, for
+   * example because of a periodic timer.
+   */
   async runUntilIdle(limit: RunLimit = {}): Promise<void> {
     const limitMs = limit.limitMs ?? DEFAULT_LIMIT_MS;
     await this.#drive(limitMs, () => this.clock.pending === 0);
@@ -99,7 +106,7 @@ export class SimulatedScheduler {
   }
 }
 
-/** Resolves when all promises that can settle without the outside world have settled. */
+/** Resolves after all pending microtasks have run. */
 export function settle(): Promise<void> {
   return new Promise((resolve) => {
     setImmediate(resolve);

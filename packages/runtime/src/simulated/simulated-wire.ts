@@ -1,4 +1,4 @@
-// What a simulated connection needs of the network it belongs to.
+// The services that the simulated network provides to its connections.
 
 import type { SeededRandom } from './seeded-random.ts';
 import type { SimulatedConnection } from './simulated-connection.ts';
@@ -7,8 +7,8 @@ export interface SimulatedWire {
   readonly random: SeededRandom;
   /** Runs `arrive` after a latency drawn from the seed. */
   travel(arrive: () => void): void;
-  /** Runs `task` at the present moment, but not within the present call. */
+  /** Runs `task` asynchronously at the current simulated time. */
   soon(task: () => void): void;
-  /** This end is over. */
+  /** Reports that this end of a connection has closed. */
   forget(connection: SimulatedConnection): void;
 }

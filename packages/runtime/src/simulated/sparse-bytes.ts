@@ -1,7 +1,7 @@
-// The bytes of a simulated file: a size, and pages for the parts that are not all zeros. A file of 64 MB that was
-// allocated and hardly used costs next to nothing, and a thousand seeds run in little memory.
+// A sparse byte array that stores only the pages that were written. A preallocated 64 MB file then uses
+// almost no memory, which matters when a test runs a thousand seeds.
 //
-// Must stay true: bytes at and above `size` are zero, so that growing shows zeros.
+// Invariants: all bytes at or above `size` are zero, so extending the array exposes zeros.
 
 export const PAGE_BYTES = 4096;
 
@@ -13,7 +13,7 @@ export class SparseBytes {
     return this.#size;
   }
 
-  /** Cuts the content off at `size`, or adds zeros up to it. */
+  /** Truncates the content or extends it with zeros. */
   resize(size: number): void {
     if (size < this.#size) {
       this.zero(size, this.#size);
@@ -21,7 +21,7 @@ export class SparseBytes {
     this.#size = size;
   }
 
-  /** Puts zeros from `from` to `to`, without changing the size. */
+  /** Zeroes the range from `from` to `to` without changing the size. */
   zero(from: number, to: number): void {
     for (const [index, page] of this.#pages) {
       const start = index * PAGE_BYTES;
@@ -33,7 +33,7 @@ export class SparseBytes {
     }
   }
 
-  /** Copies `bytes` in at `position`, growing the size when they end behind it. */
+  /** Writes `bytes` at `position`, extending the size if necessary. */
   write(bytes: Uint8Array, position: number): void {
     this.#size = Math.max(this.#size, position + bytes.length);
     let done = 0;
@@ -46,7 +46,7 @@ export class SparseBytes {
     }
   }
 
-  /** Copies what is there at `position` into `target`; returns how many bytes that were. */
+  /** Reads into `target` from `position`. Returns the number of bytes read. */
   read(target: Uint8Array, position: number): number {
     const length = Math.max(0, Math.min(target.length, this.#size - position));
     let done = 0;

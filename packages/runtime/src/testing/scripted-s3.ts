@@ -1,4 +1,4 @@
-// A server that answers S3 requests as a test says, to show what a real store does only on a bad day.
+// An HTTP server with scripted responses, for S3 failures that are hard to provoke on a real server.
 import { createServer, type IncomingHttpHeaders, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 
@@ -9,7 +9,7 @@ export interface ReceivedRequest {
   readonly body: Buffer;
 }
 
-/** Undefined: no answer, and the connection stays open. */
+/** A scripted response. Undefined sends nothing and keeps the connection open. */
 export type ScriptedAnswer =
   | { readonly status: number; readonly headers?: Record<string, string>; readonly body?: string | Buffer }
   | ((response: ServerResponse) => void)
@@ -18,7 +18,7 @@ export type ScriptedAnswer =
 export class ScriptedS3 {
   readonly requests: ReceivedRequest[] = [];
   connections = 0;
-  /** What it answers to each request, the first of which is number 0. */
+  /** Produces the response to each request. `index` starts at 0. */
   answer: (request: ReceivedRequest, number: number) => ScriptedAnswer = () => ({ status: 200 });
   readonly #server = createServer((request, response) => {
     const chunks: Buffer[] = [];
@@ -53,7 +53,7 @@ export class ScriptedS3 {
   }
 }
 
-/** An error as S3 writes it. */
+/** Builds an S3 error response. */
 export function s3Error(
   status: number,
   code: string,

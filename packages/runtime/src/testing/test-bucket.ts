@@ -1,8 +1,9 @@
-// A place of its own for a test file, in a bucket of the real S3 store that `services/s3.sh` starts. That script is not part of this repository: the folder `shared`
-// beside it (or MOLDAU_SHARED) has it. Where there is none the tests that need one are left out, with CI=true they fail.
-//
+// Gives a test file its own prefix in a bucket on the S3 server that `services/s3.sh` starts. That script is
+// in the `shared` directory next to this repository, or in MOLDAU_SHARED. If it is missing, the tests are
+// skipped, or fail if CI=true.
 //     const bucket = await testBucket('merges');
-//     describe('merging', { skip: bucket.missing }, () => { ... openBucket({ ...bucket.options, clock, random }) });
+//     describe('merging', { skip: bucket.missing }, () => { ... openBucket({ ...bucket.options, clock, random
+//     }) });
 //     after(() => bucket.drop());
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -20,16 +21,17 @@ const root = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..', '..
 const CREDENTIALS = { accessKeyId: 'access', secretAccessKey: 'secretsecret' };
 
 export interface TestBucket {
-  /** Why there is none, or false. */
+  /** The reason for skipping the tests, or false if S3 is available. */
   readonly missing: string | false;
   readonly options: Omit<BucketOptions, 'clock' | 'random'>;
-  /** Takes it away with all that is in it. */
+  /** Deletes all objects, and also the bucket if it was created for this test. */
   drop(): Promise<void>;
 }
 
 /**
- * @param name letters and digits; the process makes it unique
- * @param isNew a bucket that is made when it is opened. The store has room for ten or so: it is for tests of just that
+ * @param name letters and digits. The process ID is appended to make it unique.
+ * @param isNew uses a new bucket instead of a prefix. The server supports only about ten buckets, so set this
+ *   only to test bucket creation.
  */
 export async function testBucket(name: string, isNew = false): Promise<TestBucket> {
   const script = join(process.env['MOLDAU_SHARED'] ?? join(root, '..', 'shared'), 'services', 's3.sh');

@@ -1,19 +1,24 @@
-// Certificates for tests, made by openssl: small keys, so that it takes no time. Undefined where there is no openssl.
+// Generates test certificates with openssl. The keys are small, so generation is fast.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 export interface TestCertificate {
-  /** PEM, both. */
+  /** The certificate and key are both in PEM format. */
   readonly cert: string;
   readonly key: string;
 }
 
 export interface TestAuthority extends TestCertificate {
-  /** @param subject as openssl writes it: /C=DE/CN=al. @param days that it is good for */
+  /**
+   * Issues a certificate.
+   *
+   * @param subject in openssl format, for example /C=DE/CN=al
+   * @param days the validity period
+   */
   sign(subject: string, days?: number): TestCertificate;
-  /** Key and certificate in a PKCS12 store. */
+  /** Returns a PKCS12 keystore with the key and certificate. */
   store(certificate: TestCertificate, password: string): Uint8Array;
 }
 
@@ -29,6 +34,7 @@ function inFolder<T>(work: (at: (name: string) => string, run: (...args: string[
   }
 }
 
+/** Creates a CA. Returns undefined if openssl is not installed. */
 export function testAuthority(name = 'authority'): TestAuthority | undefined {
   try {
     execFileSync('openssl', ['version'], { stdio: 'ignore' });

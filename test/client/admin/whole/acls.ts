@@ -1,4 +1,4 @@
-// Access rules of every kind, and that they are what decides.
+// Tests ACLs for every resource type, and that the broker enforces them.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import type { Acl } from '@moldau/client/admin/security/acls.ts';

@@ -1,10 +1,10 @@
-// Which methods of the admin were called: that none is left out is itself a test.
+// Records which admin methods were called, so that a test can check that all are covered.
 import type { Admin } from '@moldau/client/admin/admin.ts';
 
 export class Called {
   readonly #names = new Set<string>();
 
-  /** The admin, with every call of `part.method` noted. */
+  /** Wraps the admin client and records each method access as `group.method`. */
   watch(admin: Admin): Admin {
     const watched = Object.entries(admin).map(([part, methods]: [string, object]) => [
       part,
@@ -19,7 +19,7 @@ export class Called {
     return Object.fromEntries(watched) as Admin;
   }
 
-  /** The methods that nobody called. */
+  /** Returns the methods that were never called. */
   missing(admin: Admin): string[] {
     const all = Object.entries(admin).flatMap(([part, methods]: [string, object]) =>
       Object.keys(methods).map((method) => `${part}.${method}`),

@@ -1,4 +1,4 @@
-// Groups of every protocol and transactions, with records in the topics.
+// Tests groups of every protocol and transactions, on topics that contain records.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { connect } from '@moldau/client';
@@ -66,7 +66,7 @@ export function groupTests(scene: Scene): void {
       assert.equal((await admin.groups.export(group)).offsets.length, 1);
       assert.deepEqual([...(await admin.groups.removeMembers(group, 'all'))], []);
       (await admin.groups.deleteOffsets(group, [at])).orThrow();
-      // Without offsets Kafka may have forgotten the group on its own.
+      // Kafka may already have removed the group, because it has no offsets.
       const deleted = await admin.groups.delete([group, 'nobody']);
       assert.ok([undefined, 'GROUP_ID_NOT_FOUND'].includes(deleted.get(group)?.error?.code));
       assert.equal(deleted.get('nobody')?.error?.code, 'GROUP_ID_NOT_FOUND');
@@ -165,7 +165,7 @@ export function groupTests(scene: Scene): void {
   });
 }
 
-/** As Kafka Streams does, once: the group lasts until the member's session is over. */
+/** Sends one Kafka Streams heartbeat. The group exists until that member's session expires. */
 async function joinStreamsGroup({ cluster }: Running, group: string): Promise<void> {
   const api = { request: streamsGroupHeartbeatRequest, response: streamsGroupHeartbeatResponse };
   const subtopology = {

@@ -1,11 +1,11 @@
-// A Kafka cluster of one's own for what one node cannot show: three nodes with two log directories each, a quorum whose voters may change (KIP-853),
-// access rules, logins and delegation tokens.
+// A three-node Kafka cluster with two log directories per node, a dynamic quorum (KIP-853), ACLs, SASL and
+// delegation tokens.
 //
-//   node 0   broker and controller, the only voter at first
+//   node 0   broker and controller, initially the only voter
 //   node 1   broker
-//   node 2   broker and controller that watches: it can be made a voter
+//   node 2   broker and observer controller, which can be promoted to a voter
 //
-// Each node has a port without a login, whose user ANONYMOUS may do everything, and one with a login, where access rules count.
+// Each node has a plaintext listener, where ANONYMOUS is a super user, and a SASL listener, where ACLs apply.
 import { randomBytes } from 'node:crypto';
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -20,12 +20,12 @@ interface Ports {
   readonly controller: number;
 }
 
-/** In each log directory: whose it is. */
+/** The file in each log directory that identifies its node. */
 const META = 'meta.properties';
-/** Nodes with the role of a controller. */
+/** The nodes that have the controller role. */
 const CONTROLLERS: readonly number[] = [0, 2];
 const NODES = [0, 1, 2] as const;
-/** Users of PLAIN and their passwords. */
+/** The SASL/PLAIN users and their passwords. */
 export const PASSWORDS = { alice: 'alice-secret', bob: 'bob-secret', carol: 'carol-secret' } as const;
 
 export class KafkaCluster {
@@ -40,7 +40,7 @@ export class KafkaCluster {
     this.#ports = ports;
   }
 
-  /** @throws MissingTool without Java or Maven */
+  /** @throws MissingTool if Java or Maven is missing */
   static async start(): Promise<KafkaCluster> {
     const installation = await installKafka();
     const folder = await mkdtemp(join(tmpdir(), 'moldau-kafka-cluster-'));
@@ -62,34 +62,34 @@ export class KafkaCluster {
     }
   }
 
-  /** Bootstrap addresses without a login. */
+  /** The bootstrap addresses of the plaintext listeners. */
   get plain(): string[] {
     return this.#ports.map(({ plain }) => `127.0.0.1:${plain}`);
   }
 
-  /** Bootstrap addresses with a login. */
+  /** The bootstrap addresses of the SASL listeners. */
   get login(): string[] {
     return this.#ports.map(({ login }) => `127.0.0.1:${login}`);
   }
 
-  /** Where a controller listens for others. */
+  /** Returns the port of the controller listener. */
   controllerPort(node: number): number {
     return this.#ports[node]!.controller;
   }
 
-  /** The two log directories of a node. */
+  /** Returns the two log directories of a node. */
   logDirs(node: number): readonly [string, string] {
     return [join(this.#folder, `node-${node}`, 'data'), join(this.#folder, `node-${node}`, 'more')];
   }
 
-  /** Starts a node that does not run; the first one is formatted as the only voter. */
+  /** Starts a stopped node. The first node is formatted as the only voter. */
   async startNode(node: number): Promise<void> {
     const folder = join(this.#folder, `node-${node}`);
     const settings = this.#settings(node);
     this.#nodes.set(node, await KafkaProcess.start(this.#installation, folder, settings, ['--standalone']));
   }
 
-  /** Does what the format tool does for a node that joins, without the seconds that it takes: the directories say whose they are. */
+  /** Writes meta.properties for a joining node, which is much faster than running the format tool. */
   async #format(node: number): Promise<void> {
     const example = await readFile(join(this.logDirs(0)[0], META), 'utf8');
     for (const path of this.logDirs(node)) {

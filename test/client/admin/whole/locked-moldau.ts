@@ -1,4 +1,4 @@
-// Three brokers of ours with the doors, users and rules of KafkaCluster.
+// Starts three Moldau brokers with the same listeners, users and authorizer as KafkaCluster.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

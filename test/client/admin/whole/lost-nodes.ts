@@ -1,4 +1,4 @@
-// What an administrator does when nodes are gone. The last of all: nodes end here.
+// Tests admin operations after node failures. These tests run last because they stop nodes.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { eventually } from '../eventually.ts';

@@ -1,4 +1,4 @@
-// Where partitions lie and who leads them, while all nodes run.
+// Tests replica placement and leadership while all nodes are running.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { eventually } from '../eventually.ts';
@@ -94,7 +94,8 @@ export function placementTests(scene: Scene): void {
         [undefined, 'UNKNOWN_TOPIC_OR_PARTITION', 'LOG_DIR_NOT_FOUND'],
       );
       await eventually(async () => assert.equal(await pathOf(), to));
-      // A broker without a replica notes where it will put one, and says at once that it has none.
+      // A broker without the replica records the target directory, and immediately returns
+      // REPLICA_NOT_AVAILABLE.
       await assert.rejects(
         admin.logDirs.move({ topic, partition, broker: 1, path: kafka.logDirs(1)[1] }, { timeout: 300_000 }),
         { code: 'REPLICA_NOT_AVAILABLE' },

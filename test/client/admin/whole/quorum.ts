@@ -1,4 +1,4 @@
-// The cluster as a whole: who is there, who votes, which features are on.
+// Tests the cluster description, quorum membership and feature levels.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { eventually } from '../eventually.ts';

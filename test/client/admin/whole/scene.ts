@@ -1,4 +1,4 @@
-// What the tests of the whole admin share: one cluster, its admin, and clients that log in.
+// The shared fixture of the full admin suite: one cluster, its admin client, and authenticated clients.
 import { it, type TestContext } from 'node:test';
 import { createAdmin, type Admin } from '@moldau/client/admin/admin.ts';
 import { openCluster, type OpenCluster } from '@moldau/client/cluster/open-cluster.ts';
@@ -7,10 +7,10 @@ import { isToleratedGap } from '../../../interop/missing-tool.ts';
 import { Called } from './called.ts';
 import { PASSWORDS, type KafkaCluster } from './kafka-cluster.ts';
 
-/** ms: reached only when something hangs. */
+/** The test timeout, which is reached only if a test hangs. */
 const TIME_LIMIT = 150_000;
 
-/** Bootstrap addresses, without a login and with one. */
+/** The bootstrap addresses of the plaintext and SASL listeners. */
 export interface Doors {
   readonly plain: string[];
   readonly login: string[];
@@ -19,7 +19,7 @@ export interface Doors {
 
 export interface Running<Cluster extends Doors = KafkaCluster> {
   readonly kafka: Cluster;
-  /** A user who may do everything. */
+  /** A connection as a super user. */
   readonly cluster: OpenCluster;
   readonly admin: Admin;
 }
@@ -50,7 +50,7 @@ export class Scene<Cluster extends Doors = KafkaCluster> {
     await this.#running?.kafka.close();
   }
 
-  /** A test on the cluster; skipped, and why, where none could be started. */
+  /** Defines a test on the cluster. It is skipped if the cluster could not be started. */
   test(name: string, body: (running: Running<Cluster>) => Promise<void>): void {
     void it(name, { timeout: TIME_LIMIT }, async (t: TestContext) => {
       if (this.#running === undefined) t.skip(this.#missing);
@@ -58,13 +58,13 @@ export class Scene<Cluster extends Doors = KafkaCluster> {
     });
   }
 
-  /** An admin behind a login. */
+  /** Runs `body` with an admin client that authenticates with `sasl`. */
   async as<T>(sasl: ClusterOptions['sasl'], body: (admin: Admin) => Promise<T>): Promise<T> {
     await using cluster = openCluster({ brokers: this.#running!.kafka.login, sasl });
     return await body(this.called.watch(createAdmin(cluster)));
   }
 
-  /** The same as one of the users whom every broker knows. */
+  /** Runs `body` with an admin client that authenticates as a predefined PLAIN user. */
   asUser<T>(username: keyof typeof PASSWORDS, body: (admin: Admin) => Promise<T>): Promise<T> {
     return this.as({ mechanism: 'PLAIN', username, password: PASSWORDS[username] }, body);
   }

@@ -1,4 +1,4 @@
-// Settings of every kind of resource, and what has any.
+// Tests configs for every resource type.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { eventually } from '../eventually.ts';

@@ -1,4 +1,5 @@
-// Delegation tokens: made by one user, renewed by another, used to log in, and ended. After the access rules: alice may make tokens for bob.
+// Tests creating, renewing, using and expiring delegation tokens. It depends on the ACL tests, which allow
+// alice to create tokens for bob.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import type { DelegationToken } from '@moldau/client/admin/tokens/delegation-tokens.ts';

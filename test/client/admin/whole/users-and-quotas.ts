@@ -1,4 +1,4 @@
-// SCRAM users who then log in, and quotas of every kind of entity.
+// Tests SCRAM users and quotas for every entity type.
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
 import { eventually } from '../eventually.ts';

@@ -1,4 +1,4 @@
-// The admin: topics, offsets, settings, groups, records, the cluster.
+// Admin examples: topics, offsets, configs, groups, records and the cluster.
 
 import type { Example } from '../scene.ts';
 
@@ -67,7 +67,7 @@ export const topics: Example = async ({ kafka, lib, uniqueName }) => {
 export const offsets: Example = async ({ kafka, topic: newTopic, uniqueName }) => {
   const topic = await newTopic(2);
   const groupId = uniqueName('group');
-  // Not long ago, or the broker would do away with them.
+  // Use recent timestamps, so that retention does not delete the records.
   const hour = Date.now() - 3_600_000;
   const producer = kafka.producer();
   await producer.connect();
@@ -95,7 +95,8 @@ export const offsets: Example = async ({ kafka, topic: newTopic, uniqueName }) =
   await admin.setOffsets({ groupId, topic, partitions: [{ partition: 0, offset: '2' }] });
   told.push(await committed());
   await admin.resetOffsets({ groupId, topic, earliest: true });
-  // kafkajs commits -2 for the beginning, and puts an offset in its place when it is asked to.
+  // KafkaJS commits -2 for the earliest offset, and replaces it with a real offset when `resolveOffsets` is
+  // set.
   const reset = await admin.fetchOffsets({ groupId, topics: [topic], resolveOffsets: true });
   told.push(reset.map(({ partitions }) => byPartition(partitions)));
   await admin.deleteTopicRecords({ topic, partitions: [{ partition: 0, offset: '2' }] });

@@ -1,4 +1,4 @@
-// An assigner of the application's own: members tell their weight, and the heaviest reads everything.
+// A custom assigner. Each member reports a weight, and the heaviest member gets all partitions.
 
 import type * as Kafkajs from '@moldau/kafkajs';
 
@@ -40,7 +40,7 @@ const weighing =
 export const customAssigner: Example = async ({ lib, kafka, topic: newTopic, uniqueName }) => {
   const topic = await newTopic(PARTITIONS);
   const groupId = uniqueName('group');
-  /** By the heaviest. */
+  /** The values that the heaviest member consumed. */
   const read = new Set<string>();
   const consumers: Kafkajs.Consumer[] = [];
   for (const weight of [1, 2]) {

@@ -1,4 +1,4 @@
-// How a client is configured: brokers from a function, sockets of the application's own, a logger of its own.
+// Client configuration examples: a broker function, a socket factory and a custom logger.
 
 import net from 'node:net';
 import tls from 'node:tls';
@@ -44,7 +44,7 @@ export const brokenSocketFactory: Example = async ({ lib, brokers }) => {
     connectionTimeout: 100,
     retry: { retries: 0, initialRetryTime: 10 },
     socketFactory: () => {
-      // As with a proxy that is away: the socket is never connected.
+      // Simulate an unreachable proxy: the socket never connects.
       const socket = new net.Socket();
       setImmediate(() => socket.emit('error', new Error('no tunnel')));
       return socket;

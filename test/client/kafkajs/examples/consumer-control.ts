@@ -1,4 +1,4 @@
-// Pausing, seeking, stopping, failing, and what events tell.
+// Consumer control examples: pausing, seeking, stopping, failures and instrumentation events.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -69,7 +69,7 @@ export const seeking: Example = async (scene) => {
       sought = true;
     },
   });
-  // There is no need to await `run`.
+  // `seek` works without awaiting `run`.
   consumer.seek({ topic, partition: 0, offset: '3' });
   await twice.promise;
   await consumer.disconnect();

@@ -1,4 +1,4 @@
-// eachMessage, eachBatch, commits by hand, several topics.
+// Consumer examples: eachMessage, eachBatch, manual commits and multiple topics.
 
 import { type Example } from '../scene.ts';
 
@@ -76,7 +76,7 @@ export const eachBatch: Example = async ({ kafka, topic: newTopic, uniqueName })
       let inThisBatch = 0;
       for (const message of batch.messages) {
         if (!isRunning() || isStale()) break;
-        // Not more than four of a batch: the rest has to come again.
+        // Process at most four messages per batch. The rest must be redelivered.
         if (inThisBatch++ === 4) break;
         seen.push(message.value?.toString());
         resolveOffset(message.offset);
@@ -101,7 +101,7 @@ export const eachBatch: Example = async ({ kafka, topic: newTopic, uniqueName })
   return { seen, committed: committed.map(({ partitions }) => partitions) };
 };
 
-/** `connect` left out: consumers do it by themselves. */
+/** A consumer connects automatically if `connect` is not called. */
 export const withoutConnect: Example = async ({ kafka, topic: newTopic, uniqueName }) => {
   const topic = await newTopic();
   const consumer = kafka.consumer({ groupId: uniqueName('group'), maxWaitTimeInMs: 100 });
@@ -116,7 +116,7 @@ export const withoutConnect: Example = async ({ kafka, topic: newTopic, uniqueNa
   return value;
 };
 
-/** A handler that returns with nothing resolved gets the same again, and the process goes on meanwhile. */
+/** If a handler resolves no offset, the batch is redelivered without blocking the event loop. */
 export const notYet: Example = async ({ kafka, topic: newTopic, uniqueName }) => {
   const topic = await newTopic();
   const producer = kafka.producer();
@@ -185,7 +185,7 @@ export const severalTopics: Example = async ({ kafka, topic: newTopic, uniqueNam
   await producer.disconnect();
   const consumer = kafka.consumer({ groupId: uniqueName('group'), maxWaitTimeInMs: 100 });
   await consumer.connect();
-  // Patterns that only these match.
+  // Each pattern matches exactly one of the topics.
   await consumer.subscribe({ topics: topics.map((topic) => new RegExp(`^${topic}$`)), fromBeginning: true });
   const read: string[] = [];
   const all = Promise.withResolvers<void>();

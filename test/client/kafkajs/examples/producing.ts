@@ -1,4 +1,4 @@
-// Messages with keys, headers, partitions and timestamps; several topics at once; compression; acknowledgments.
+// Producer examples: keys, headers, partitions, timestamps, multi-topic batches, compression and acks.
 
 import { readAll, type Example } from '../scene.ts';
 
@@ -94,7 +94,7 @@ export const customPartitioner: Example = async (scene) => {
   return { seen, read: await readAll(scene, topic, 4) };
 };
 
-/** The same keys go to the same partitions as with kafkajs, with each of its partitioners. */
+/** Each partitioner maps keys to the same partitions as in KafkaJS. */
 export const partitioners: Example = async ({ lib }) => {
   const partitionMetadata = Array.from({ length: 17 }, (_, partitionId) => ({
     partitionErrorCode: 0,
@@ -112,7 +112,7 @@ export const partitioners: Example = async ({ lib }) => {
   return [DefaultPartitioner, JavaCompatiblePartitioner, LegacyPartitioner].map(chosen);
 };
 
-/** What is no text and no bytes is refused, before anything of it is stored. */
+/** Values that are neither strings nor buffers are rejected before anything is stored. */
 export const wrongValues: Example = async ({ kafka, topic: newTopic }) => {
   const topic = await newTopic();
   const producer = kafka.producer();

@@ -1,4 +1,4 @@
-// Transactions: several topics at once, aborted ones, and consume, transform, produce.
+// Transaction examples: multiple topics, aborts, and consume-transform-produce.
 
 import { readAll, type Example } from '../scene.ts';
 

@@ -1,24 +1,25 @@
-// A consumer group of the classic protocol (JoinGroup, SyncGroup, Heartbeat, LeaveGroup), as an immutable value.
+// The immutable state of a classic group (JoinGroup, SyncGroup, Heartbeat, LeaveGroup) and its members.
 //
-//                 first member joins                       all joined, or the time for it is over
-//      Empty ------------------------> PreparingRebalance ----------------------------> CompletingRebalance
-//        ^                              ^  |        ^   ^                                   |      |
-//        |        no member left        |  |        |   +--- a member joins, leaves, dies --+      |  the leader's SyncGroup
-//        +---------------------------------+        |                                              v
-//                                                   +------------- a member joins, leaves, dies - Stable
+//           first member joins                    all joined, or timeout
+//   Empty ---------------------> PreparingRebalance ------------------> CompletingRebalance
+//     ^                            |      ^    ^                           |       |
+//     |      no members left       |      |    +---- membership change ----+       | leader's SyncGroup
+//     +----------------------------+      |                                        v
+//                                         +--------- membership change -------- Stable
 //
-// A group that does not exist has no value at all; Kafka calls that Dead.
+// Kafka's Dead state is represented by the absence of the group.
 //
-// What is stored is the group when it became Empty or Stable: generation, protocol, leader and members with subscription and assignment
-// (GroupMetadataValue); and that it is PreparingRebalance when a member has left others. The rest (who is joining, protocols other than the chosen one,
-// deadlines) is memory only: after a restart the members of the last stable generation go on without rejoining, and whoever was in the middle of a
-// rebalance tries again.
+// The group is written as a GroupMetadataValue when it becomes Empty or Stable. The record holds the
+// generation, protocol, leader, and each member's subscription and assignment. PreparingRebalance is also
+// stored when a member leaves and others remain. Pending joins, unselected protocols and deadlines exist only
+// in memory. After a restart, members of the last stable generation continue without rejoining, and members
+// that were rebalancing retry.
 //
-// Must stay true:
-//   - the leader is a member, unless there are no members;
-//   - a member id is pending or a member, never both; an instance id belongs to one member;
-//   - only members of a group that is PreparingRebalance wait for a join, only those of one that is CompletingRebalance wait for a sync;
-//   - the generation grows by one with each completed join phase.
+// Invariants:
+// - The leader is a member, unless the group has no members.
+// - A member ID is either pending or joined, never both. An instance ID belongs to one member.
+// - Members await a join only in PreparingRebalance, and await a sync only in CompletingRebalance.
+// - Each completed join phase increments the generation by one.
 import type { ClassicMember, MemberProtocol } from './classic-member.ts';
 import { GroupMembers } from './group-members.ts';
 
@@ -29,7 +30,10 @@ export type ClassicGroupState = 'Empty' | 'PreparingRebalance' | 'CompletingReba
 
 /** When the join phase ends. Times are monotonic milliseconds. */
 export type JoinDeadline =
-  /** The first rebalance of an empty group: wait `delayMs` more, at most `remainingMs` in all, as long as members keep coming. */
+  /**
+   * The first rebalance of an empty group. It is extended by `delayMs` while new members keep joining, for at
+   * most `remainingMs` in total.
+   */
   | {
       readonly kind: 'initial';
       readonly atMs: number;
@@ -41,33 +45,38 @@ export type JoinDeadline =
 export interface ClassicGroup {
   readonly groupId: string;
   readonly state: ClassicGroupState;
-  /** When it came to this state, milliseconds since 1970; -1 when an old record did not say. */
+  /**
+   * When the group entered this state, in milliseconds since the Unix epoch. -1 if loaded from an old record.
+   */
   readonly stateTimestampMs: number;
   readonly generationId: number;
-  /** `consumer`, `connect`, ...; null until the first member: offsets are committed, but nobody has ever joined. */
+  /**
+   * For example `consumer` or `connect`. Null if the group only has committed offsets and no member has ever
+   * joined.
+   */
   readonly protocolType: string | null;
   readonly protocolName: string | null;
   readonly leaderId: string | null;
   readonly members: GroupMembers;
-  /** Member ids given out (KIP-394) that have not been used to join so far. */
+  /** Member IDs that were issued (KIP-394) but not yet used to join. */
   readonly pendingJoin: ReadonlySet<string>;
   /** Members that have not fetched their assignment in this generation. */
   readonly pendingSync: ReadonlySet<string>;
-  /** This join phase began with an empty group. */
+  /** True if the group was empty when this join phase began. */
   readonly initialRebalance: boolean;
-  /** A member came since the initial delay was last extended. */
+  /** True if a member joined since the initial delay was last extended. */
   readonly newMemberAdded: boolean;
   readonly joinDeadline: JoinDeadline | undefined;
-  /** When members in `pendingSync` are removed, monotonic milliseconds. */
+  /** When the members in `pendingSync` are removed, in monotonic milliseconds. */
   readonly syncDeadlineMs: number | undefined;
-  /** The topics that the members of a `consumer` group subscribe to; undefined when unknown. */
+  /** The topics that the members of a `consumer` group subscribe to. Undefined if unknown. */
   readonly subscribedTopics: PackedNames | undefined;
 }
 
 export const NO_ASSIGNMENT: Uint8Array = new Uint8Array(0);
 const NOBODY: ReadonlySet<string> = new Set();
 
-/** A group without members: new, or known only by offsets committed for it. */
+/** Creates a group without members, for a first join or a first offset commit. */
 export function emptyGroup(groupId: string, nowMs: number): ClassicGroup {
   return {
     groupId,
@@ -88,10 +97,9 @@ export function emptyGroup(groupId: string, nowMs: number): ClassicGroup {
   };
 }
 
-/** Why a request that names a member is refused. */
 export type MembershipError = 'UNKNOWN_MEMBER_ID' | 'FENCED_INSTANCE_ID';
 
-/** The member that the ids name; an instance id that another member has taken over fences the old one. */
+/** Looks up a member. Returns FENCED_INSTANCE_ID if the instance ID now belongs to another member. */
 export function findMember(
   group: ClassicGroup,
   memberId: string,
@@ -115,11 +123,11 @@ export function rebalanceTimeoutMs(group: ClassicGroup): number {
   return largest;
 }
 
-/** Nobody is missing: every member waits for the join phase to end, and every id given out has been used. */
+/** True if every member has rejoined and every issued member ID has been used. */
 export const allMembersJoined = (group: ClassicGroup): boolean =>
   group.pendingJoin.size === 0 && group.members.awaitingJoin === group.members.size;
 
-/** Whether somebody with these protocols could be a member beside those that there are. */
+/** Whether a member with these protocols is compatible with the current members. */
 export function supportsProtocols(
   group: ClassicGroup,
   protocolType: string,
@@ -130,7 +138,7 @@ export function supportsProtocols(
   return protocols.some(({ name }) => group.members.supporters(name) === group.members.size);
 }
 
-/** The protocol that all members have in common and most prefer; undefined when there is none. */
+/** Selects, by vote, a protocol that all members support. Returns undefined if they have none in common. */
 export function selectProtocol(group: ClassicGroup): string | undefined {
   const members = [...group.members.values()];
   const votes = new Map<string, number>();
@@ -146,7 +154,7 @@ export function selectProtocol(group: ClassicGroup): string | undefined {
   return selected;
 }
 
-/** What the member said about itself under the protocol; empty when it does not know the protocol. */
+/** Returns the member's metadata for the protocol, or empty bytes if the member does not support it. */
 export const memberMetadata = (member: ClassicMember, protocolName: string | null): Uint8Array =>
   member.protocols.find(({ name }) => name === protocolName)?.metadata ?? NO_ASSIGNMENT;
 

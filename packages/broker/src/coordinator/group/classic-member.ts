@@ -1,7 +1,6 @@
-// One member of a classic group, as an immutable value.
 import type { ReplyId } from '../coordinator-shard.ts';
 
-/** One way in which a member could take part, in its order of preference; the metadata is opaque to the coordinator. */
+/** A protocol that a member supports. The metadata is opaque to the coordinator. */
 export interface MemberProtocol {
   readonly name: string;
   readonly metadata: Uint8Array;
@@ -9,19 +8,22 @@ export interface MemberProtocol {
 
 export interface ClassicMember {
   readonly memberId: string;
-  /** The name of a static member (KIP-345), null for a dynamic one. */
+  /** The instance ID of a static member (KIP-345), or null for a dynamic member. */
   readonly groupInstanceId: string | null;
   readonly clientId: string;
-  /** As Kafka stores it: `/127.0.0.1`. */
+  /** In Kafka's format, for example `/127.0.0.1`. */
   readonly clientHost: string;
   readonly rebalanceTimeoutMs: number;
   readonly sessionTimeoutMs: number;
   readonly protocols: readonly MemberProtocol[];
   readonly assignment: Uint8Array;
-  /** Has joined but not completed a join phase yet: it cannot send heartbeats, so its session ends even while it waits. */
+  /**
+   * True until the member completes its first join phase. A new member cannot send heartbeats yet, so its
+   * session can expire even while its JoinGroup is pending.
+   */
   readonly isNew: boolean;
-  /** The JoinGroup request that waits for the join phase to complete. */
+  /** The pending JoinGroup request, which waits for the join phase to complete. */
   readonly awaitingJoin: ReplyId | undefined;
-  /** The SyncGroup request that waits for the leader's. */
+  /** The pending SyncGroup request, which waits for the leader's assignment. */
   readonly awaitingSync: ReplyId | undefined;
 }

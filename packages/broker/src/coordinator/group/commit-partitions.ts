@@ -1,22 +1,24 @@
-// The partitions that a commit is about: those that exist are committed, the others are answered with the reason why not.
+// The group coordinator's view of topic metadata, and validation of the partitions in an offset commit.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { CommitAnswer, CommitPartition } from './offset-commit.ts';
 
-/** What the coordinator has to know of topics. */
+/** The topic metadata that the group coordinator needs. */
 export interface TopicCatalog {
-  /** The topic of this name, if it exists; `id` is base64url. */
+  /** Returns undefined if the topic does not exist. `id` is base64url. */
   topic(name: string): { readonly id: string; readonly partitions: number } | undefined;
-  /** The name of the topic with this id (base64url), if it exists. */
+  /** Returns the name for a topic ID (base64url), or undefined if the topic does not exist. */
   topicName(id: string): string | undefined;
-  /** Of all topics. */
+  /** Returns the names of all topics. */
   names(): Iterable<string>;
-  /** Version of the metadata in which a topic was last made or deleted, or a later one. */
+  /** A metadata version at or after the last topic creation or deletion. */
   readonly namesVersion: number;
-  /** Another object when there may be another topic, partition or rack. */
+  /** Compare by identity. The object changes whenever topics, partitions or racks may have changed. */
   readonly version: object;
-  /** Version of the metadata. */
+  /** The version of the metadata image. */
   readonly imageVersion: number;
-  /** Stands for all that matters to a consumer group of the topic, if it exists (consumer/topic-hash.ts). */
+  /**
+   * Returns a hash of the topic metadata that affects assignment, or undefined if the topic does not exist.
+   */
   hash(name: string): bigint | undefined;
 }
 
@@ -36,9 +38,9 @@ export interface PartitionResult {
 export const isPartitionOf = (topic: { readonly partitions: number }, partition: number): boolean =>
   partition >= 0 && partition < topic.partitions;
 
-/** Collects the partitions of a request; their results become right with `settle`. */
+/** Collects the partitions of a commit request. The returned results are final only after `complete`. */
 export class CommitPartitions {
-  /** Those that exist. */
+  /** The requested partitions that exist. */
   readonly known: CommitPartition[] = [];
   readonly #results: PartitionResult[] = [];
   readonly #catalog: TopicCatalog;
@@ -47,7 +49,10 @@ export class CommitPartitions {
     this.#catalog = catalog;
   }
 
-  /** The results of a topic's partitions. @param name undefined when the topic was named by an id that nobody has */
+  /**
+   * Adds a topic's partitions and returns their results.
+   * @param name undefined if the request used an unknown topic ID
+   */
   add(name: string | undefined, partitions: readonly RequestedCommit[]): PartitionResult[] {
     const topic = name === undefined ? undefined : this.#catalog.topic(name);
     const unknown = name === undefined ? ErrorCode.UNKNOWN_TOPIC_ID : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
@@ -68,7 +73,7 @@ export class CommitPartitions {
     });
   }
 
-  /** @param errors of each of `known` */
+  /** @param errors one for each entry of `known`, in order */
   settle(errors: CommitAnswer): void {
     for (const [at, result] of this.#results.entries()) result.errorCode = ErrorCode[errors[at] ?? 'NONE'];
   }

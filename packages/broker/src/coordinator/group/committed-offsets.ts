@@ -1,27 +1,30 @@
-// The offsets that groups have committed: by group, topic and partition.
+// Committed offsets, indexed by group, topic and partition.
 import { UndoMap } from '../undo-log.ts';
 import type { UndoLog } from '../undo-log.ts';
 
 export interface CommittedOffset {
   readonly offset: number;
-  /** Of the last record consumed; -1 when the client did not say. */
+  /** Leader epoch of the last consumed record, or -1 if the client did not send it. */
   readonly leaderEpoch: number;
-  /** Text of the client's. */
+  /** Arbitrary text supplied by the client. */
   readonly metadata: string;
   readonly commitTimestampMs: number;
-  /** When it expires, as clients before 2.1 could ask for; -1: by the retention of the broker. */
+  /** Expiry time requested by a client older than 2.1. -1 means that the broker's retention applies. */
   readonly expireTimestampMs: number;
-  /** The topic's id at the time, base64url; undefined in records that do not have it. A topic created anew under the name has another. */
+  /**
+   * The topic ID (base64url) at commit time, which distinguishes a recreated topic. Undefined in older
+   * records.
+   */
   readonly topicId: string | undefined;
-  /** Where the record lies in the log. */
+  /** The offset of the commit record in the coordinator's log. */
   readonly recordOffset: number;
 }
 
 const OFFSET_BYTES = 250;
-/** The table of the partitions of one topic in one group. */
+/** Estimated size of the partition map for one topic in one group. */
 const TOPIC_BYTES = 300;
 
-/** What an offset takes in memory, as an estimate. */
+/** Estimates the memory used by a committed offset. */
 export const offsetBytes = (offset: { readonly metadata: string } | undefined): number =>
   offset === undefined ? 0 : OFFSET_BYTES + offset.metadata.length;
 
@@ -34,14 +37,14 @@ export class CommittedOffsets {
   readonly #grown: (bytes: number) => void;
   #bytes = 0;
 
-  /** @param grown told of every change of `bytes` */
+  /** @param onResize called with every change in `bytes` */
   constructor(undo: UndoLog, grown: (bytes: number) => void = () => {}) {
     this.#undo = undo;
     this.#grown = grown;
     this.#groups = new UndoMap(undo);
   }
 
-  /** What all of them take in memory, as an estimate. */
+  /** Estimated memory used by all offsets. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -70,7 +73,8 @@ export class CommittedOffsets {
   #newPartitions(topic: string): ByPartition {
     const partitions: ByPartition = new UndoMap(this.#undo, (before, after) => {
       let more = offsetBytes(after) - offsetBytes(before);
-      // The table comes with its first offset and goes with its last; this is told before either.
+      // Charge for the map with its first offset and refund it with its last. This callback runs before the
+      // change.
       if (partitions.size === 0 && after !== undefined) more += TOPIC_BYTES + topic.length;
       if (partitions.size === 1 && before !== undefined && after === undefined)
         more -= TOPIC_BYTES + topic.length;
@@ -80,7 +84,6 @@ export class CommittedOffsets {
     return partitions;
   }
 
-  /** Whether the group has any. */
   hasAny(groupId: string): boolean {
     return this.#groups.has(groupId);
   }
@@ -92,7 +95,7 @@ export class CommittedOffsets {
     return this.#groups.get(groupId) ?? [];
   }
 
-  /** The group's offsets of one topic. */
+  /** The group's offsets for one topic. */
   ofTopic(groupId: string, topic: string): Iterable<[partition: number, offset: CommittedOffset]> {
     return this.#groups.get(groupId)?.get(topic) ?? [];
   }

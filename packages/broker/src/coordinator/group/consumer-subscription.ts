@@ -1,19 +1,20 @@
-// The topics that a consumer subscribes to, read out of the metadata that it joins with (ConsumerProtocolSubscription). The coordinator needs
-// no more than that, and only to keep or delete offsets; so it reads the part that is the same in all versions and accepts versions to come:
+// Extracts the subscribed topics from a classic member's metadata (ConsumerProtocolSubscription).
 //
-//   version int16 | topics: count int32, then each: length int16, UTF-8 | ... what later versions added
+// The coordinator needs the topics only to decide which offsets may be deleted. It reads just the prefix that
+// all versions share, so it also accepts future versions:
 //
-// Members may send anything here: bytes that are not a subscription mean that the topics are unknown.
+//   version int16 | topic count int32 | per topic: length int16, UTF-8 | fields of later versions
+//
+// Members can send arbitrary bytes. If the metadata cannot be parsed, the topics are treated as unknown.
 import { memberMetadata } from './classic-group.ts';
 import type { ClassicGroup } from './classic-group.ts';
 import { PackedNames } from './packed-names.ts';
 
-/** The protocol type of consumers. */
 export const CONSUMER_PROTOCOL_TYPE = 'consumer';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
-/** The topics of one subscription, or undefined if the bytes are none. */
+/** Returns the topics of one subscription, or undefined if the metadata is malformed. */
 export function subscribedTopicsOf(metadata: Uint8Array): string[] | undefined {
   const view = new DataView(metadata.buffer, metadata.byteOffset, metadata.byteLength);
   if (metadata.byteLength < 6 || view.getInt16(0) < 0) return undefined;
@@ -36,7 +37,10 @@ export function subscribedTopicsOf(metadata: Uint8Array): string[] | undefined {
   return topics;
 }
 
-/** The topics that any member subscribes to under the group's protocol; undefined when the group is not of consumers or a member's cannot be read. */
+/**
+ * Returns the topics that any member subscribes to. Returns undefined if the protocol type is not `consumer`
+ * or if a member's subscription cannot be parsed.
+ */
 export function subscribedTopics(group: ClassicGroup): PackedNames | undefined {
   if (group.protocolType !== CONSUMER_PROTOCOL_TYPE) return undefined;
   const topics = new Set<string>();
@@ -50,7 +54,9 @@ export function subscribedTopics(group: ClassicGroup): PackedNames | undefined {
   return new PackedNames(topics);
 }
 
-/** Whether offsets of the topic are in use. Where the subscriptions of a consumer group are unknown, any may be. */
+/**
+ * Whether the group uses the topic's offsets. A consumer group with unknown subscriptions may use any topic.
+ */
 export const isSubscribedTo = (group: ClassicGroup, topic: string): boolean =>
   group.subscribedTopics === undefined
     ? group.protocolType === CONSUMER_PROTOCOL_TYPE

@@ -1,4 +1,4 @@
-// A group coordinator in a world that tests control: time, topics, and a log per partition that becomes durable when they say so.
+// A group coordinator test fixture. The test controls the clock, the topics and when appends become durable.
 import { setImmediate } from 'node:timers/promises';
 import type { Codec } from '@moldau/protocol/codec.ts';
 import { Reader } from '@moldau/protocol/reader.ts';
@@ -49,9 +49,9 @@ export class CoordinatorWorld {
   readonly clock = new SimulatedClock();
   readonly errors: unknown[] = [];
   settings: GroupSettings;
-  /** What a stage appends is durable at once. */
+  /** If true, appends made through a scenario environment are flushed automatically. */
   settlesAtOnce = true;
-  /** By name. */
+  /** Keyed by topic name. */
   readonly topics = new Map<string, { id: string; partitions: number }>([
     ['orders', { id: 'AAAAAAAAAAAAAAAAAAAAAQ', partitions: 3 }],
     ['payments', { id: 'AAAAAAAAAAAAAAAAAAAAAg', partitions: 3 }],
@@ -75,7 +75,7 @@ export class CoordinatorWorld {
     return world;
   }
 
-  /** The process dies; the next one finds what was durable. */
+  /** Simulates a crash and restart. Only durable records survive. */
   async restart(settings: Partial<GroupSettings> = {}): Promise<void> {
     this.coordinator.close();
     this.settings = { ...this.settings, ...settings };
@@ -88,19 +88,19 @@ export class CoordinatorWorld {
     return { apiVersion, clientId, clientHost: '/127.0.0.1' };
   }
 
-  /** Lets promises settle. */
+  /** Lets pending promises settle. */
   async settle(): Promise<void> {
     await setImmediate();
   }
 
-  /** Makes all that is appended durable, now and for what follows of it. */
+  /** Flushes the log and returns the response. */
   async durably<Response>(response: Promise<Response>): Promise<Response> {
     this.log.settle();
     await this.settle();
     return response;
   }
 
-  /** Time passes; what timers decide becomes durable. */
+  /** Advances the clock and flushes the records that timers append. */
   async advance(ms: number): Promise<void> {
     this.clock.advance(ms);
     this.log.settle();
@@ -121,7 +121,7 @@ export class CoordinatorWorld {
     );
   }
 
-  /** The first member of a new group: both joins, and the initial delay. */
+  /** Joins the first member of a new group. Sends both JoinGroup requests and waits out the initial delay. */
   async joinAlone(groupId: string, _clientId: string): Promise<JoinGroupResponse> {
     const { memberId } = await this.durably(this.join({ groupId }));
     const joined = this.join({ groupId, memberId });
@@ -129,12 +129,12 @@ export class CoordinatorWorld {
     return joined;
   }
 
-  /** The world for a transcript. Requests and responses go through bytes, as on the wire. */
+  /** The environment for classic group scenarios. Requests and responses are encoded as on the wire. */
   stage(): Stage {
     return {
       coordinator: overTheWire(() => this.coordinator),
       quiet: async () => {
-        // A transactional commit asks first and appends then.
+        // A transactional commit appends only after its verification resolves.
         await this.settle();
         if (this.settlesAtOnce) this.log.settle();
         await this.settle();
@@ -145,7 +145,7 @@ export class CoordinatorWorld {
     };
   }
 
-  /** The world for a transcript of a streams group. Topics that are missing are made at once. */
+  /** The environment for streams group scenarios. Missing internal topics are created immediately. */
   streamsStage(): MemberStage<AnyStreamsCoordinator> {
     const { coordinator } = this;
     return {
@@ -169,14 +169,14 @@ export class CoordinatorWorld {
     };
   }
 
-  /** The world for a transcript of a consumer group. */
+  /** The environment for consumer group scenarios. */
   consumerStage(): ConsumerStage {
     const stage = this.stage();
     return {
       ...stage,
       quiet: async () => {
         await stage.quiet();
-        // A classic group of one waits for others, if only for no time at all.
+        // A classic group's join phase ends on a timer, even if the delay is zero.
         await this.advance(1);
       },
       coordinator: this.coordinator,
@@ -184,14 +184,14 @@ export class CoordinatorWorld {
     };
   }
 
-  /** The world for a transcript of a share group. */
+  /** The environment for share group scenarios. */
   shareStage(): MemberStage<AnyShareCoordinator> {
     const stage = this.consumerStage();
     return {
       ...stage,
       coordinator: this.coordinator,
       quiet: async () => {
-        // A heartbeat, what the group begins with, and the heartbeat again: each waits for the one before.
+        // Three sequential steps: the heartbeat, share state initialization and the repeated heartbeat.
         for (let step = 0; step < 3; step++) await stage.quiet();
       },
     };
@@ -199,7 +199,7 @@ export class CoordinatorWorld {
 
   #create(): GroupCoordinator {
     return new GroupCoordinator({
-      // Every partition can be begun with at once.
+      // A persister that always succeeds immediately.
       shareStates: {
         begin: () => Promise.resolve(ErrorCode.NONE),
         forget: () => Promise.resolve(ErrorCode.NONE),
@@ -234,7 +234,7 @@ export class CoordinatorWorld {
   }
 }
 
-/** Topics come and go, but the number of them is never the same again. */
+/** Uses the topic count as the metadata version, so tests must not return to an earlier count. */
 const catalogOf = (
   topics: ReadonlyMap<string, { readonly id: string; readonly partitions: number }>,
 ): TopicCatalog => ({
@@ -256,7 +256,7 @@ const catalogOf = (
   },
 });
 
-/** The coordinator behind the encodings of each version: what a version cannot carry does not arrive. */
+/** Passes requests and responses through their codecs, which drops the fields that the API version lacks. */
 function overTheWire(coordinator: () => GroupCoordinator): AnyCoordinator {
   const trip =
     <Request, Response>(

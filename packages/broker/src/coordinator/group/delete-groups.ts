@@ -1,4 +1,4 @@
-// DeleteGroups: groups without members go, with all their offsets, those of open transactions too.
+// DeleteGroups removes empty groups and all their offsets, including pending transactional offsets.
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { CoordinatorRecord } from '../coordinator-log.ts';
 import type { DecisionContext } from '../coordinator-shard.ts';
@@ -6,10 +6,10 @@ import { groupTombstone, offsetTombstone } from './group-records.ts';
 import type { GroupDecision, GroupState } from './group-state.ts';
 import { SHARE_GROUP_FORMAT } from './share/share-group-records.ts';
 
-/** An error of each group, in the order of the request. */
+/** One error per group, in request order. */
 export type DeleteGroupsAnswer = readonly ErrorName[];
 
-/** @param groupIds each once */
+/** @param groupIds must not contain duplicates */
 export function deleteGroups(
   state: GroupState,
   context: DecisionContext,

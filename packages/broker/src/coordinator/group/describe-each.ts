@@ -1,9 +1,9 @@
-// Groups are described by the shards that keep them, each group once. A shard that has no answer gives its error to each of its groups.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { unanswered } from '../unanswered.ts';
 import type { GroupShards } from './group-shards.ts';
 import { answered, type GroupState } from './group-state.ts';
 
+/** Describes each distinct group on its shard. If a shard fails, all of its groups get that shard's error. */
 export async function describeEach<Described extends { readonly groupId: string }>(
   shards: GroupShards,
   asked: readonly string[],

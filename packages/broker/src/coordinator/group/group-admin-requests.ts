@@ -1,4 +1,4 @@
-// The requests of administrators about groups, from the wire to a decision and back: DescribeGroups, ListGroups, DeleteGroups.
+// Handles DescribeGroups, ListGroups and DeleteGroups.
 import {
   newDescribedGroup,
   newDescribedGroupMember,
@@ -40,10 +40,10 @@ import { forget } from './share/share-offset-requests.ts';
 import type { ShareStates } from './share/share-states.ts';
 import { streamsStateOf } from './streams/streams-group.ts';
 
-/** From this version on a group that does not exist is an error and not just `Dead`. */
+/** From this version on, an unknown group returns GROUP_ID_NOT_FOUND in addition to the `Dead` state. */
 const DESCRIBE_NOT_FOUND_VERSION = 6;
 const CLASSIC_TYPE = 'classic';
-/** Of the group, and of its protocol. */
+/** Used as both the group type and the protocol type. */
 const SHARE_TYPE = 'share';
 const STREAMS_TYPE = 'streams';
 const CONSUMER_TYPE = 'consumer';
@@ -99,7 +99,7 @@ const describeMember = (group: ClassicGroup, member: ClassicMember): DescribedGr
     clientId: member.clientId,
     clientHost: member.clientHost,
     memberAssignment: member.assignment,
-    // Between generations the group agrees on no protocol, so there is none to show it under.
+    // A protocol is selected only while the group is Stable, so other states have no member metadata.
     ...(group.state === 'Stable' ? { memberMetadata: memberMetadata(member, group.protocolName) } : {}),
   });
 
@@ -116,11 +116,11 @@ export async function handleListGroups(
   );
   const groups: ListedGroup[] = [];
   for (const part of parts) {
-    // Not with `push(...)`: there may be more of them than a call can have arguments.
+    // Avoid `push(...)`, because the array may exceed the limit on call arguments.
     if (part.status === 'fulfilled') for (const group of part.value) groups.push(group);
     else {
       const error = unanswered(part.reason);
-      // Groups that have moved away meanwhile are listed by the broker that has them now.
+      // If the shard has moved, its new coordinator lists those groups.
       if (error !== 'NOT_COORDINATOR') return newListGroupsResponse({ errorCode: ErrorCode[error] });
     }
   }
@@ -148,7 +148,7 @@ function* listedGroups(state: GroupState): Generator<ListedGroup> {
     };
 }
 
-/** By the newest state: what they are is decided on later. */
+/** Reads the latest state, which may not be durable. The delete decision checks the group type again. */
 const shareGroupsOf = (shards: GroupShards, groupIds: readonly string[]): string[] =>
   groupIds.filter((groupId) => shards.stateOf(groupId).shares.get(groupId) !== undefined);
 
@@ -160,7 +160,8 @@ export async function handleDeleteGroups(
   const parts = [...shards.byPartition(message.groupsNames)].map(
     async ([partition, groupIds]): Promise<DeletableGroupResult[]> => {
       try {
-        // What the share coordinator could not forget is of no group then: nobody reads it, and the topic's end is its end.
+        // If deleting the share state fails, it is orphaned. Nothing reads it, and it is removed with the
+        // topic.
         await Promise.all(shareGroupsOf(shards, groupIds).map((groupId) => forget(shards, states, groupId)));
         const errors = await shards.decideIn<DeleteGroupsAnswer>(partition, (state, context) =>
           deleteGroups(state, context, groupIds),

@@ -1,4 +1,5 @@
-// What the classic protocol answers, before it becomes a response of the wire: errors by name, and only the fields that differ from their defaults.
+// Results of JoinGroup and SyncGroup, before conversion to wire responses. Omitted fields take their
+// defaults.
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 
 export interface JoinedMember {
@@ -9,15 +10,15 @@ export interface JoinedMember {
 
 export interface JoinAnswer {
   readonly error?: ErrorName;
-  /** The member's id; empty when it has none (any more). */
+  /** Empty if the client has no valid member ID. */
   readonly memberId: string;
   readonly generationId?: number;
   readonly protocolType?: string | null;
   readonly protocolName?: string | null;
   readonly leader?: string;
-  /** The leader takes part, but must not compute an assignment (KIP-814). */
+  /** If true, the leader must not compute a new assignment (KIP-814). */
   readonly skipAssignment?: boolean;
-  /** For the leader: all members with what they said of themselves. */
+  /** All members and their protocol metadata. Sent only to the leader. */
   readonly members?: readonly JoinedMember[];
 }
 

@@ -1,4 +1,4 @@
-// The group coordinator from request to response, over a log in memory and simulated time.
+// Tests the group coordinator from request to response, with an in-memory log and a simulated clock.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
@@ -85,7 +85,7 @@ void test('a consumer joins, gets its assignment, commits, and finds its offsets
   assert.equal(beatAgain.errorCode, ErrorCode.NONE, 'members go on in their generation after a restart');
 });
 
-/** a and b in generation 1, a leading; the leader's SyncGroup is not durable. */
+/** Sets up members a (the leader) and b in generation 1. The leader's SyncGroup is not yet durable. */
 async function unstored(world: CoordinatorWorld): Promise<GroupTranscript> {
   const transcript = new GroupTranscript(world.stage());
   for (const name of ['a', 'a', 'b', 'b']) await transcript.join(name);

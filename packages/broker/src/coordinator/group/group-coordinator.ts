@@ -1,9 +1,10 @@
-// The group coordinator as the rest of the broker sees it: one method for each API, and what it has to be told of partitions and topics.
+// The entry point of the group coordinator. It has one method per API, and callbacks for leadership changes
+// and topic deletion.
 //
-//   request --> membership-requests, offset-requests, group-admin-requests    versions of the wire
-//           --> GroupShards                                                   which partition of `__consumer_offsets`
-//           --> CoordinatorShard                                              decide, append, apply, answer once durable
-//           --> join-group.ts, sync-group.ts, offset-commit.ts, ...           pure decisions on GroupState
+//   request --> *-requests.ts          converts between wire versions and internal types
+//           --> GroupShards            routes to a partition of `__consumer_offsets`
+//           --> CoordinatorRuntime     decides, appends, applies and responds once durable
+//           --> decision functions     pure functions over GroupMetadataManager
 import type {
   ConsumerGroupDescribeRequest,
   ConsumerGroupDescribeResponse,
@@ -95,13 +96,16 @@ export type { ClientContext } from './membership-requests.ts';
 export type { TopicCatalog } from './commit-partitions.ts';
 
 export interface GroupCoordinatorOptions extends GroupShardsOptions {
-  /** Asks the coordinators of transactions. */
+  /** Verifies transactional offset commits with the transaction coordinator. */
   readonly verifier: PartitionVerifier;
-  /** Asks the share coordinators. */
+  /** Reads and writes share partition state through the share coordinator. */
   readonly shareStates: ShareStates;
 }
 
-/** Coordinates the groups whose partitions of `__consumer_offsets` this broker leads. Every Kafka outcome is in the response; a rejection is a defect. */
+/**
+ * Coordinates the groups whose `__consumer_offsets` partitions this broker leads. Kafka errors are returned
+ * in the response. A rejected promise indicates a bug.
+ */
 export class GroupCoordinator {
   readonly #shards: GroupShards;
   readonly #topics: TopicCatalog;
@@ -119,27 +123,28 @@ export class GroupCoordinator {
     this.#onError = options.onError;
   }
 
-  /** The partition of `__consumer_offsets` that keeps the group: its leader is the group's coordinator (FindCoordinator). */
+  /** Returns the group's partition of `__consumer_offsets`. Its leader is the group's coordinator. */
   partitionFor(groupId: string): number {
     return this.#shards.partitionFor(groupId);
   }
 
   /**
-   * This broker leads a partition of `__consumer_offsets`: reads its groups from the log. Until the promise resolves they are answered
-   * COORDINATOR_LOAD_IN_PROGRESS; when it rejects (the log could not be read) NOT_COORDINATOR, until led again in a higher epoch.
+   * Loads a partition of `__consumer_offsets` after this broker becomes its leader. Until the promise
+   * resolves, requests may fail with COORDINATOR_LOAD_IN_PROGRESS. If it rejects, they fail with
+   * NOT_COORDINATOR until the broker is elected again with a higher epoch.
    */
   onLeader(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
     return this.#shards.lead(partition, epoch, log);
   }
 
-  /** This broker leads the partition no longer: whoever waits is answered NOT_COORDINATOR. */
+  /** Unloads a partition that this broker no longer leads. Pending requests fail with NOT_COORDINATOR. */
   onResigned(partition: number): void {
     this.#shards.resign(partition);
   }
 
   /**
-   * The topics are deleted: so are the offsets committed for them, but not those for a new topic of the same name. Resolves once that is durable;
-   * what fails is reported to `onError`.
+   * Deletes the offsets of deleted topics, but not those of a new topic with the same name. Resolves once the
+   * deletion is durable. Failures are reported to `onError`.
    */
   async topicsDeleted(topics: readonly DeletedTopic[]): Promise<void> {
     const results = await this.#shards.decideInAll<void>((state, context) =>
@@ -173,8 +178,8 @@ export class GroupCoordinator {
   }
 
   /**
-   * Ends a producer's transaction in a partition of `__consumer_offsets` (WriteTxnMarkers): what it has committed counts, or is gone. Resolves once that
-   * is durable, to NONE or to the error that the transaction's coordinator gets; never rejects but for a defect.
+   * Commits or aborts a producer's pending offsets in a partition of `__consumer_offsets` (WriteTxnMarkers).
+   * Resolves with NONE once the marker is durable, or with an error code for the transaction coordinator.
    */
   completeTransaction(partition: number, marker: TransactionMarker): Promise<ErrorCode> {
     return completeTransaction(this.#shards, partition, marker);
@@ -188,7 +193,7 @@ export class GroupCoordinator {
     return handleOffsetDelete(this.#shards, this.#topics, request);
   }
 
-  /** `authorizedOperations` is left for the handler to fill in. */
+  /** The API handler fills in `authorizedOperations`. */
   describeGroups(request: DescribeGroupsRequest, client: ClientContext): Promise<DescribeGroupsResponse> {
     return handleDescribeGroups(this.#shards, request, client);
   }
@@ -208,7 +213,7 @@ export class GroupCoordinator {
     return handleConsumerGroupHeartbeat(this.#shards, this.#patterns, request, client);
   }
 
-  /** `authorizedOperations` is left for the handler to fill in. */
+  /** The API handler fills in `authorizedOperations`. */
   consumerGroupDescribe(
     request: ConsumerGroupDescribeRequest,
     _client: ClientContext,
@@ -227,7 +232,7 @@ export class GroupCoordinator {
     return handleShareGroupDescribe(this.#shards, request);
   }
 
-  /** `missing` is left for the handler to make. */
+  /** The API handler creates the topics listed in `missing`. */
   streamsGroupHeartbeat(
     request: StreamsGroupHeartbeatRequest,
     client: ClientContext,
@@ -235,7 +240,7 @@ export class GroupCoordinator {
     return handleStreamsGroupHeartbeat(this.#shards, request, client);
   }
 
-  /** `authorizedOperations` is left for the handler to fill in. */
+  /** The API handler fills in `authorizedOperations`. */
   streamsGroupDescribe(request: StreamsGroupDescribeRequest): Promise<StreamsGroupDescribeResponse> {
     return handleStreamsGroupDescribe(this.#shards, request);
   }
@@ -260,7 +265,7 @@ export class GroupCoordinator {
     return handleDeleteShareGroupOffsets(this.#shards, this.#shareStates, this.#topics, request);
   }
 
-  /** Ends all coordination; whoever waits is answered NOT_COORDINATOR. */
+  /** Unloads all shards. Pending requests fail with NOT_COORDINATOR. */
   close(): void {
     this.#shards.close();
   }

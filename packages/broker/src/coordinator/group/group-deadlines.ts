@@ -1,15 +1,17 @@
-// When time next matters to each group: the end of its members' sessions, of its join phase, of the wait for SyncGroup requests.
+// Tracks the session, join and sync deadlines of classic groups.
 //
-// Sessions are kept here and not in the group, for two reasons: a heartbeat must not copy the group, and that a member was heard of stays true even
-// when the records around it are discarded. A group's entry in the queue is a lower bound: heartbeats only move sessions later, so the queue is
-// looked at again when the bound is reached, not with each of them.
+// Sessions are stored outside the group for two reasons. A heartbeat must not copy the group, and a received
+// heartbeat stays valid even if nearby records are rolled back.
+//
+// A group's entry in the queue is a lower bound. Heartbeats only move session deadlines later, so the entry
+// is recomputed when it becomes due and not on every heartbeat.
 import { DeadlineQueue } from '../deadline-queue.ts';
 import type { ClassicGroup } from './classic-group.ts';
 import { PUT_OFF_MS } from './consumer/member-timers.ts';
 import type { SessionStart } from './group-transition.ts';
 
 export class GroupDeadlines {
-  /** By group, then by member or pending id: when the session ends, monotonic milliseconds. */
+  /** Session deadlines in monotonic milliseconds, by group ID and then by member ID (joined or pending). */
   readonly #sessions = new Map<string, Map<string, number>>();
   readonly #queue = new DeadlineQueue<string>();
 
@@ -28,20 +30,20 @@ export class GroupDeadlines {
     }
   }
 
-  /** The group has changed: its own deadlines count from now on. */
+  /** Schedules the group's join and sync deadlines after the group has changed. */
   changed(group: ClassicGroup): void {
     if (group.joinDeadline !== undefined) this.#lower(group.groupId, group.joinDeadline.atMs);
     if (group.syncDeadlineMs !== undefined) this.#lower(group.groupId, group.syncDeadlineMs);
   }
 
-  /** Whose session has ended by now. */
+  /** Returns the IDs of the members whose sessions have expired. */
   endedSessions(groupId: string, nowMs: number): string[] {
     return [...(this.#sessions.get(groupId) ?? [])]
       .filter(([, atMs]) => atMs <= nowMs)
       .map(([memberId]) => memberId);
   }
 
-  /** What was due by now has been dealt with: forgets it, and finds when the group is to be looked at next. */
+  /** Drops the deadlines that have been handled and schedules the group's next one. */
   settle(group: ClassicGroup, nowMs: number): void {
     const sessions = this.#sessions.get(group.groupId);
     let next = Math.min(group.joinDeadline?.atMs ?? Infinity, group.syncDeadlineMs ?? Infinity);
@@ -55,7 +57,7 @@ export class GroupDeadlines {
     else this.#queue.set(group.groupId, next);
   }
 
-  /** Gives a session to every member and pending id that has none and needs one: after a roll back brought members back. */
+  /** Starts a session for each member that lacks one, such as a member restored by a rollback. */
   restore(group: ClassicGroup, nowMs: number): void {
     const sessions = this.#sessions.get(group.groupId);
     const missing: SessionStart[] = [];
@@ -67,7 +69,7 @@ export class GroupDeadlines {
     this.changed(group);
   }
 
-  /** The group that is due is looked at again later, and others first. False: none is. */
+  /** Postpones the group that is due so that others run first. Returns false if no group is due. */
   putOff(nowMs: number): boolean {
     const due = this.earliest();
     if (due === undefined || due.atMs > nowMs) return false;

@@ -1,4 +1,4 @@
-// What is decided about groups, of whichever kind: records, and what changes without one.
+// The decision and change types shared by all group types.
 import type { Decision, DecisionContext } from '../coordinator-shard.ts';
 import type { ClassicGroup } from './classic-group.ts';
 import type { ConsumerChange } from './consumer/consumer-groups.ts';
@@ -7,16 +7,16 @@ import type { ShareGroup } from './share/share-group.ts';
 import type { StreamsGroup } from './streams/streams-group.ts';
 import type { GroupTransition, SessionStart } from './group-transition.ts';
 
-/** What changes without a record. */
+/** An in-memory state change that has no record. */
 export type GroupChange =
   | {
       readonly kind: 'group';
       readonly groupId: string;
-      /** The group's new value, where it has one. */
+      /** The group's new value, or undefined if it is unchanged. */
       readonly group: ClassicGroup | undefined;
       readonly sessions: readonly SessionStart[];
       readonly nowMs: number;
-      /** What was due by `nowMs` has been dealt with. */
+      /** True if all deadlines up to `nowMs` have been handled. */
       readonly settled: boolean;
     }
   | ConsumerChange
@@ -26,7 +26,7 @@ export type GroupChange =
 
 export type GroupDecision = Decision<GroupChange>;
 
-/** The decision that a transition has come to; `before` is the group that it began with. */
+/** Converts a finished transition to a decision. `before` is the group at the start of the transition. */
 export function decisionOf(
   transition: GroupTransition,
   before: ClassicGroup | undefined,
@@ -46,7 +46,7 @@ export function decisionOf(
   return { records, changes: [change], replies };
 }
 
-/** A decision that answers this request and changes nothing. */
+/** Creates a decision that responds to the current request and changes nothing. */
 export const answered = (context: DecisionContext, answer: unknown): GroupDecision => ({
   records: [],
   changes: [],

@@ -1,10 +1,12 @@
-// How a MemberGroup lies in `__consumer_offsets`: as several records, each of which holds a part of the group or of one member. A change of the group is
-// written as the records that say something else than before.
+// Serializes share groups and streams groups to `__consumer_offsets`. A group is stored as several records,
+// and an update writes only the records whose values changed.
 //
-//   a member       who it is | what it is to have in the end | what it has been told to have
-//   the group      its epoch | the epoch of the targets | more, by its kind
+//   per member   metadata | target assignment | current assignment
+//   per group    group epoch | target assignment epoch | records specific to the group type
 //
-// Must stay true: records with a part of a group that is gone make no new one when they are deleted; the deleted epoch ends the group.
+// Invariants:
+// - A tombstone never recreates a deleted group.
+// - The tombstone for the group epoch record deletes the group.
 import type { Codec } from '@moldau/protocol/codec.ts';
 import { Reader } from '@moldau/protocol/reader.ts';
 import type { CoordinatorRecord } from '../coordinator-log.ts';
@@ -12,10 +14,10 @@ import type { TargetPartitions } from './consumer/member-partitions.ts';
 import type { MemberGroup } from './member-group.ts';
 import { decodeValue, encode } from './record-codec.ts';
 
-/** Of all these records, keys and values. */
+/** The version of every key and value. */
 const VERSION = 0;
 
-/** One kind of record. */
+/** The codec for one record type, which stores some fields of a group or member. */
 export interface Part<Of> {
   readonly type: number;
   readonly keyOf: (names: Partial<PartKey>) => Uint8Array;
@@ -26,7 +28,7 @@ export interface Part<Of> {
 
 export interface PartKey {
   readonly groupId: string;
-  /** '' of a part of the group. */
+  /** Empty for a group-level record. */
   readonly memberId: string;
 }
 
@@ -43,7 +45,7 @@ export const part = <Of, Key, Value>(
   read: (bytes) => read(decodeValue(value, bytes)),
 });
 
-/** The epoch of the targets, which all kinds of groups write alike. */
+/** The target assignment epoch record, which has the same fields for every group type. */
 export const targetEpochPart = <Key>(
   type: number,
   key: Codec<Key>,
@@ -57,15 +59,17 @@ export const targetEpochPart = <Key>(
     read: ({ assignmentEpoch, assignmentTimestamp: assignedAtMs }) => ({ assignmentEpoch, assignedAtMs }),
   });
 
-/** What a member is to have in the end. */
+/** A member's target assignment. */
 export interface Target {
   readonly target: TargetPartitions;
 }
 
-/** What a record says: of which group, and how that is then. */
+/** A decoded record, as an update to one group. */
 export interface GroupPart<Group> {
   readonly groupId: string;
-  /** @param group undefined: there was none. Returns undefined when there is none any more */
+  /**
+   * Returns the updated group. Undefined, as the argument or the result, means that the group does not exist.
+   */
   apply(group: Group | undefined): Group | undefined;
 }
 
@@ -76,7 +80,7 @@ export interface GroupFormatOptions<Member, Group> {
   readonly target: Part<Target>;
   readonly assignment: Part<Member>;
   readonly epoch: Part<Group>;
-  /** The group's other parts. */
+  /** The remaining group-level record types. */
   readonly others: readonly Part<Group>[];
 }
 
@@ -87,7 +91,7 @@ export class GroupFormat<Member, Group extends MemberGroup<Member>> {
     this.#options = options;
   }
 
-  /** What has to be stored for the group to be as it is after. Undefined: there is none. */
+  /** Returns the records that turn `before` into `after`. Undefined means that the group does not exist. */
   changes(groupId: string, before: Group | undefined, after: Group | undefined): CoordinatorRecord[] {
     const { newGroup, identity, target, assignment, epoch, others } = this.#options;
     const was = before ?? newGroup(groupId);
@@ -120,8 +124,8 @@ export class GroupFormat<Member, Group extends MemberGroup<Member>> {
   }
 
   /**
-   * Undefined: the record is about another kind of group.
-   * @throws DecodeError when the bytes are not what their type says
+   * Decodes a record. Returns undefined if it belongs to another group type.
+   * @throws DecodeError if the record is malformed
    */
   read({ key, value }: CoordinatorRecord): GroupPart<Group> | undefined {
     const reader = new Reader(key);
@@ -149,7 +153,7 @@ export class GroupFormat<Member, Group extends MemberGroup<Member>> {
       apply: (group) => {
         if (group === undefined && read === undefined) return undefined;
         const members = new Map(group?.members);
-        // Each of its records is deleted; the member is gone with the first.
+        // A removed member has several tombstones. The first one removes it.
         if (read === undefined) members.delete(memberId);
         else
           members.set(memberId, {
@@ -176,7 +180,7 @@ export class GroupFormat<Member, Group extends MemberGroup<Member>> {
   }
 }
 
-/** The record, if it says something else than before. */
+/** Returns the record for `after`, or nothing if its serialized value is unchanged. */
 function changed<Of>(
   { keyOf, write }: Part<Of>,
   names: Partial<PartKey>,

@@ -1,24 +1,26 @@
-// The members of a group as an immutable collection. Each join, sync and departure makes the next one, and a rebalance of n members makes some 3n
-// of them; so that this does not cost n each time, collections share what they have in common:
+// An immutable collection of a classic group's members.
 //
-//   base      a Map that many collections share and nobody changes
-//   changes   what this one has otherwise: few entries, copied with each step and merged into a new base when they are many
+// Every join, sync and leave creates a new collection, so a rebalance of n members creates about 3n of them.
+// Structural sharing avoids an O(n) copy each time:
 //
-// What the protocol asks of all members again and again (how many wait, what they have in common) is counted along.
+//   base      an immutable Map that many collections share
+//   changes   a small overlay, copied on each update and merged into a new base when it grows
+//
+// Aggregates that the protocol needs often, such as the number of waiting members, are updated incrementally.
 import type { ClassicMember } from './classic-member.ts';
 import { memberBytes } from './member-memory.ts';
 
-/** Changes are merged when there are more of them than this and the square root of the base's size. */
+/** The overlay is merged when its size exceeds both this value and the square root of the base's size. */
 const FEW_CHANGES = 16;
 
 interface Counts {
-  /** Members that wait for the join phase to end. */
+  /** The number of members with a pending JoinGroup. */
   readonly awaitingJoin: number;
-  /** Members that support each protocol. */
+  /** The number of members that support each protocol. */
   readonly supporters: ReadonlyMap<string, number>;
   /** Member ids by instance id. */
   readonly instances: ReadonlyMap<string, string>;
-  /** What they take in memory. */
+  /** Estimated memory used by the members. */
   readonly bytes: number;
 }
 
@@ -34,7 +36,7 @@ export class GroupMembers {
 
   readonly size: number;
   readonly #base: ReadonlyMap<string, ClassicMember>;
-  /** Undefined: removed. */
+  /** An undefined value marks a removed member. */
   readonly #changes: Changes;
   readonly #counts: Counts;
 
@@ -60,7 +62,7 @@ export class GroupMembers {
     return this.#counts.awaitingJoin;
   }
 
-  /** What they take in memory. */
+  /** Estimated memory used by the members. */
   get bytes(): number {
     return this.#counts.bytes;
   }
@@ -73,7 +75,7 @@ export class GroupMembers {
     return this.get(memberId) !== undefined;
   }
 
-  /** The static member of the instance id. */
+  /** Returns the static member with this instance ID. */
   ofInstance(groupInstanceId: string): ClassicMember | undefined {
     const memberId = this.#counts.instances.get(groupInstanceId);
     return memberId === undefined ? undefined : this.get(memberId);
@@ -84,7 +86,7 @@ export class GroupMembers {
     return this.#counts.supporters.get(protocolName) ?? 0;
   }
 
-  /** In the order in which they came. */
+  /** Iterates in join order. */
   *values(): Generator<ClassicMember, undefined> {
     for (const [memberId, member] of this.#base) {
       const current = this.#changes.has(memberId) ? this.#changes.get(memberId) : member;
@@ -94,7 +96,7 @@ export class GroupMembers {
       if (member !== undefined && !this.#base.has(memberId)) yield member;
   }
 
-  /** With the member, in place of the one of its id if there is one. */
+  /** Returns a collection with the member added or replaced. */
   with(member: ClassicMember): GroupMembers {
     const before = this.get(member.memberId);
     const counts = recount(this.#counts, before, member);
@@ -109,13 +111,14 @@ export class GroupMembers {
     const before = this.get(memberId);
     if (before === undefined) return this;
     const changes = new Map(this.#changes);
-    // Out of the changes altogether if the base does not know it; otherwise it would count for one that came back in its old place.
+    // Keep a removal marker only for members of the base. Otherwise a rejoining member would get its old
+    // position.
     if (this.#base.has(memberId)) changes.set(memberId, undefined);
     else changes.delete(memberId);
     return this.#next(changes, this.size - 1, recount(this.#counts, before, undefined));
   }
 
-  /** Not one after the other: each step would copy the instance ids and the protocols of all. */
+  /** Removes several members in one pass. Repeated `without` calls would copy the aggregates each time. */
   withoutAll(memberIds: ReadonlySet<string>): GroupMembers {
     const [first, second] = memberIds.values().filter((memberId) => this.has(memberId));
     if (second === undefined) return first === undefined ? this : this.without(first);
@@ -148,7 +151,7 @@ function count(members: Iterable<ClassicMember>): Counts {
   return { awaitingJoin, supporters, instances, bytes };
 }
 
-/** The counts when `after` takes the place of `before`, where there is either. */
+/** Updates the aggregates when `after` replaces `before`. Either may be undefined. */
 function recount(
   counts: Counts,
   before: ClassicMember | undefined,
@@ -178,6 +181,5 @@ function recount(
   return { awaitingJoin, supporters, instances, bytes };
 }
 
-/** Each once. */
 const protocolNames = (member: ClassicMember | undefined): ReadonlySet<string> =>
   new Set(member?.protocols.map(({ name }) => name));

@@ -1,9 +1,9 @@
-// Whatever members do, in whatever order, however late records become durable or are lost:
+// Property test for classic groups. For any sequence of requests, flushes, discards and restarts:
 //
-//   - a group is always a possible one (one leader, who is a member; who waits, waits for something that will happen);
-//   - its generation only grows, but for a restart or discarded records, and all who are told of a generation are told the same leader;
-//   - every request is answered within the time-outs;
-//   - what the records say is what the state is: recovery, or a discard, never changes a group that is Empty or Stable, or any offset.
+// - The group is valid. It has one leader, which is a member, and every wait has a deadline.
+// - The generation never decreases, except after a restart or a discard. Each generation has one leader.
+// - Every request gets a response within the timeouts.
+// - Replaying the log reproduces all offsets and any group that is Empty or Stable.
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 import { test } from 'node:test';
@@ -23,7 +23,7 @@ import { decideHeartbeat, decideJoin, decideLeave, decideSync } from './membersh
 import { commitOffsets } from './offset-commit.ts';
 
 const SETTINGS = { ...DEFAULT_GROUP_SETTINGS, maxGroupSize: 3, newMemberJoinTimeoutMs: 60_000 };
-/** By then every wait has ended, whatever the members do not do: all time-outs, one after the other. */
+/** Long enough for all timeouts to expire in sequence. */
 const ALL_TIMEOUTS_MS = 10 * 60_000;
 const GROUP = 'g';
 
@@ -69,7 +69,7 @@ const step = fc.oneof(
 );
 type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
 
-/** What a client remembers. Clients 0 and 1 are static members. */
+/** Client-side state. Clients 0 and 1 are static members. */
 interface Client {
   memberId: string;
   generationId: number;
@@ -138,7 +138,7 @@ class Run {
     this.check();
   }
 
-  /** The usual: all join, and so many of them sync. Random steps alone seldom come that far. */
+  /** Joins all given clients and syncs the first `sync` of them. Random steps rarely get this far. */
   async #form(clients: readonly number[], sync: number): Promise<void> {
     const join = { do: 'join', protocols: 'xy', isOld: false } as const;
     for (const n of [...clients, ...clients])
@@ -213,7 +213,7 @@ class Run {
     return this.shard.request<Answer>(decide).then(answered, () => answered(undefined));
   }
 
-  /** Generations that were never stored may come again, with others in them. */
+  /** A generation that was never durable may be reused with different members. */
   #forgetGenerations(): void {
     this.#leaders.clear();
     this.#generation = this.group?.generationId ?? 0;
@@ -249,7 +249,7 @@ class Run {
     }
   }
 
-  /** What recovery would make of the records, beside what the state is. */
+  /** Checks that replaying the log reproduces the live state. */
   checkRecovery(): void {
     const recovered = new GroupState(SETTINGS, new UndoLog());
     for (const [offset, record] of this.log.records.entries()) recovered.apply(record, offset);

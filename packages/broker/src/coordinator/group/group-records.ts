@@ -1,10 +1,12 @@
-// The records of groups in `__consumer_offsets`, in Kafka's own layouts, so that Kafka's tools read them and Kafka's own partitions can be taken over.
+// Encodes and decodes the classic group and offset records of `__consumer_offsets`. They use Kafka's formats,
+// so Kafka's tools can read them and Kafka's partitions can be imported.
 //
-//   key    type int16 | ...                       value   version int16 | ...
-//   0, 1   group, topic, partition                OffsetCommitValue    written as v4 (v1 when the client asked for an expiry, as Kafka does)
-//   2      group                                  GroupMetadataValue   written as v3
+//   key type   key fields                value
+//   0, 1       group, topic, partition   OffsetCommitValue, written as v4 (v1 if the client set an expiry)
+//   2          group                     GroupMetadataValue, written as v3
 //
-// A null value deletes what the key names. Keys of other types belong to other kinds of groups and are left alone.
+// A key starts with its type (int16) and a value with its version (int16). A null value is a tombstone. Other
+// key types belong to other group types and are not decoded here.
 import {
   groupMetadataKey,
   groupMetadataType,
@@ -28,22 +30,22 @@ import type { CommittedOffset } from './committed-offsets.ts';
 import { subscribedTopics } from './consumer-subscription.ts';
 import { decodeValue, encode } from './record-codec.ts';
 
-/** Offsets of before Kafka 0.8.2: the same layout under another type. */
+/** The key type of offsets written before Kafka 0.8.2. The layout is the same. */
 const LEGACY_OFFSET_COMMIT_TYPE = 0;
 const KEY_VERSION = 0;
 const GROUP_VALUE_VERSION = 3;
 const OFFSET_VALUE_VERSION = 4;
-/** The only version that can say when the offset expires. */
+/** The only version with an expiry timestamp. */
 const EXPIRING_OFFSET_VALUE_VERSION = 1;
 
-/** What a record says. */
+/** A decoded record. */
 export type GroupRecord =
-  /** The group became this; undefined: it is gone. */
+  /** `group` is undefined for a tombstone. */
   | { readonly kind: 'group'; readonly groupId: string; readonly group: ClassicGroup | undefined }
   | OffsetRecord
   | { readonly kind: 'other'; readonly type: number };
 
-/** The offset was committed; undefined: it is gone. */
+/** A decoded offset commit. `offset` is undefined for a tombstone. */
 export interface OffsetRecord {
   readonly kind: 'offset';
   readonly groupId: string;
@@ -52,7 +54,7 @@ export interface OffsetRecord {
   readonly offset: Omit<CommittedOffset, 'recordOffset'> | undefined;
 }
 
-/** The group as it outlives a restart. */
+/** Encodes the durable state of a classic group. */
 export const groupMetadataRecord = (group: ClassicGroup): CoordinatorRecord => ({
   key: groupKey(group.groupId),
   value: encode(groupMetadataValue, GROUP_VALUE_VERSION, GROUP_VALUE_VERSION, {
@@ -76,7 +78,10 @@ export const groupMetadataRecord = (group: ClassicGroup): CoordinatorRecord => (
   }),
 });
 
-/** A group whose members are to join again, after a restart as well: it has members and no leader, which Kafka never writes. */
+/**
+ * Encodes a group that must still rebalance after a restart. The record has members but no leader, which
+ * Kafka never writes.
+ */
 export const rebalancingGroupRecord = (group: ClassicGroup): CoordinatorRecord =>
   groupMetadataRecord({
     ...group,
@@ -122,8 +127,8 @@ const offsetKey = (group: string, topic: string, partition: number): Uint8Array 
   encode(offsetCommitKey, offsetCommitType, KEY_VERSION, { group, topic, partition });
 
 /**
- * Reads a record.
- * @throws DecodeError when the bytes are not what their type and version say
+ * Decodes a record.
+ * @throws DecodeError if the record is malformed
  */
 export function readGroupRecord(record: CoordinatorRecord): GroupRecord {
   const key = new Reader(record.key);
@@ -165,7 +170,7 @@ function readGroup(groupId: string, value: GroupMetadataValue): ClassicGroup {
       clientHost: member.clientHost,
       rebalanceTimeoutMs: member.rebalanceTimeout === -1 ? member.sessionTimeout : member.rebalanceTimeout,
       sessionTimeoutMs: member.sessionTimeout,
-      // The protocols that were not chosen are not stored.
+      // Only the selected protocol is stored.
       protocols: [{ name: value.protocol ?? '', metadata: new Uint8Array(member.subscription) }],
       assignment: new Uint8Array(member.assignment),
       isNew: false,

@@ -1,4 +1,4 @@
-// The stories of group-scenarios.ts and how they come out: group-scenarios.golden.txt.
+// Compares the classic group scenarios with their golden file.
 import assert from 'node:assert/strict';
 import { testStories } from '../golden-stories.ts';
 import { CoordinatorWorld } from './coordinator-world.ts';

@@ -1,6 +1,7 @@
-// Stories of groups, told to whatever coordinator there is. The tests hold what has to come out; a real Kafka comes to the same.
+// Classic group scenarios. They run against both Moldau and Apache Kafka, and the golden file holds the
+// expected transcripts.
 //
-// They count on SCENARIO_SETTINGS, and on topics `orders` and `payments`.
+// They require SCENARIO_CONFIG and the topics `orders` and `payments`.
 import type { GroupSettings } from './group-settings.ts';
 import type { GroupTranscript } from './group-transcript.ts';
 import { TRANSACTION_SCENARIOS } from './transaction-scenarios.ts';
@@ -23,7 +24,7 @@ async function joinTwice(
   await t.join(name, options);
 }
 
-/** a and b in generation 1, a leading. */
+/** Brings members a (the leader) and b to generation 1. */
 async function pair(t: GroupTranscript, options: Parameters<GroupTranscript['join']>[1] = {}): Promise<void> {
   await joinTwice(t, 'a', options);
   await joinTwice(t, 'b', options);
@@ -79,7 +80,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   },
   'joining again': async (t) => {
     await pair(t);
-    // A follower with nothing new is told the same; with something new everyone is called.
+    // A follower with unchanged metadata gets the current generation. Changed metadata triggers a rebalance.
     await t.join('b');
     await t.heartbeat('a');
     await t.join('b', { protocols: ['range:orders,payments'] });
@@ -87,7 +88,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await t.join('a');
     await t.join('b', { protocols: ['range:orders,payments'] });
     await t.sync('b');
-    // The leader, with nothing new, calls everyone too, and those who wait for an assignment learn it.
+    // The leader triggers a rebalance even with unchanged metadata. Pending SyncGroup requests then fail.
     await t.sync('a', { a: 'p0', b: 'p1' });
     await t.join('a');
     await t.heartbeat('b');

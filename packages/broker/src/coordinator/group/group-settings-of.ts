@@ -1,4 +1,3 @@
-// The group coordinator's settings out of the broker's.
 import { storedStateBytes, type MemoryPlan } from '../../fairness/memory-plan.ts';
 import type { BrokerSettings } from '../../settings/broker-settings.ts';
 import type { ConsumerGroupConfig } from '../../settings/consumer-group-config.ts';
@@ -8,9 +7,10 @@ import { ASSIGNORS, type AssignorName } from './consumer/assignor.ts';
 import { DEFAULT_GROUP_SETTINGS, type GroupSettings } from './group-settings.ts';
 
 /**
- * @param memory of this broker
- * @param consumers the settings of each consumer group
- * @param streams the settings of each streams group
+ * Derives the group coordinator's config from the broker config.
+ * @param memory this broker's memory budget
+ * @param consumers per-group config of consumer groups
+ * @param streams per-group config of streams groups
  */
 export function groupSettingsOf(
   settings: BrokerSettings,
@@ -23,7 +23,7 @@ export function groupSettingsOf(
     ...DEFAULT_GROUP_SETTINGS,
     consumer: {
       ...settings.consumer,
-      // Others are Java classes.
+      // Unknown assignor names refer to Java classes and are ignored.
       assignors: assignors.length === 0 ? DEFAULT_GROUP_SETTINGS.consumer.assignors : assignors,
       of: (groupId) => consumers.of(groupId),
     },

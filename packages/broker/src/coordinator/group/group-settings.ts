@@ -1,4 +1,4 @@
-// Settings and limits of the group coordinator, named as in Kafka where Kafka has them.
+// The group coordinator's config and limits.
 
 import { DEFAULT_CONSUMER_SETTINGS, type ConsumerGroupSettings } from './consumer/consumer-settings.ts';
 import { DEFAULT_SHARE_GROUP_SETTINGS, type ShareGroupSettings } from './share/share-groups.ts';
@@ -12,33 +12,38 @@ export interface GroupSettings {
   readonly minSessionTimeoutMs: number;
   /** `group.max.session.timeout.ms` */
   readonly maxSessionTimeoutMs: number;
-  /** `group.initial.rebalance.delay.ms`: how long an empty group waits for more members after the first. */
+  /**
+   * `group.initial.rebalance.delay.ms`: how long an empty group waits for more members after the first one
+   * joins.
+   */
   readonly initialRebalanceDelayMs: number;
-  /** `group.max.size`: members of one group. */
+  /** `group.max.size`: maximum number of members per group. */
   readonly maxGroupSize: number;
-  /** `offset.metadata.max.bytes`: length of the text committed with an offset (in UTF-16 units, as Kafka counts). */
+  /** `offset.metadata.max.bytes`: maximum length of offset metadata, in UTF-16 code units as in Kafka. */
   readonly offsetMetadataMaxBytes: number;
   /** `offsets.retention.minutes`, in milliseconds. */
   readonly offsetsRetentionMs: number;
   /** `offsets.retention.check.interval.ms` */
   readonly offsetsRetentionCheckIntervalMs: number;
-  /** How long a member that joins for the first time may wait for the join phase to end; afterwards it is taken for gone. */
+  /** How long a new member may wait for the join phase to complete before it is removed. */
   readonly newMemberJoinTimeoutMs: number;
-  /** Groups of one partition of `__consumer_offsets`. Beyond it, new ones are refused. */
+  /** Maximum number of groups per partition of `__consumer_offsets`. */
   readonly maxGroupsPerPartition: number;
-  /** Bytes of all protocols, names and metadata, that one member joins with. */
+  /** Maximum total size of one member's protocol names and metadata, in bytes. */
   readonly maxMemberMetadataBytes: number;
-  /** Member ids given out to clients that have not joined with them, per group. */
+  /** Maximum number of issued but unused member IDs per group. */
   readonly maxPendingMembers: number;
-  /** What members of all groups may take in memory; beyond it large ones are refused. */
+  /**
+   * Memory limit for the members of all groups. Above it, only members within their fair share are accepted.
+   */
   readonly maxMembersBytes: number;
-  /** What committed offsets and groups of all partitions may take in memory; beyond it new ones are refused. */
+  /** Memory limit for the groups and committed offsets of all partitions. Above it, new ones are rejected. */
   readonly maxStoredBytes: number;
-  /** Requests that may wait for an answer at once in one partition. */
+  /** Maximum number of pending requests per partition. */
   readonly maxPendingRequests: number;
-  /** How long until a deadline whose records could not be stored is tried again. */
+  /** Delay before retrying a deadline whose records could not be written. */
   readonly retryDelayMs: number;
-  /** So long requests wait for a partition's state that is being read, before they are answered COORDINATOR_LOAD_IN_PROGRESS. */
+  /** How long requests wait for a partition to load before they fail with COORDINATOR_LOAD_IN_PROGRESS. */
   readonly loadPatienceMs: number;
 }
 

@@ -1,5 +1,5 @@
-// Which groups this broker coordinates: one shard for each partition of `__consumer_offsets` that it leads. Finds the shard of a group, and says in
-// Kafka's terms why there is no answer when there is none.
+// Holds one shard for each partition of `__consumer_offsets` that this broker leads, and routes each group to
+// its shard.
 import type { Clock, Random } from '@moldau/runtime';
 import { CoordinatorError } from '../coordinator-error.ts';
 import type { CoordinatorLog } from '../coordinator-log.ts';
@@ -19,9 +19,9 @@ export interface GroupShardsOptions {
   readonly random: Random;
   readonly settings: GroupSettings;
   readonly topics: TopicCatalog;
-  /** Partitions of `__consumer_offsets`: whoever makes the topic may say how many. */
+  /** Returns the partition count of `__consumer_offsets`, which is known only once the topic is created. */
   partitions(): number;
-  /** Told of failures that no client is: what a timer decided could not be stored. */
+  /** Called for failures that belong to no request, such as a failed write for a timeout. */
   readonly onError: (error: unknown) => void;
 }
 
@@ -38,12 +38,15 @@ export class GroupShards {
     this.settings = options.settings;
   }
 
-  /** The partition of `__consumer_offsets` that keeps the group. */
+  /** Returns the group's partition of `__consumer_offsets`. */
   partitionFor(groupId: string): number {
     return coordinatorPartition(groupId, this.#options.partitions());
   }
 
-  /** This broker leads the partition in `epoch`: reads its groups. Until it resolves they are answered COORDINATOR_LOAD_IN_PROGRESS. */
+  /**
+   * Loads the partition for leader epoch `epoch`. Meanwhile, requests may fail with
+   * COORDINATOR_LOAD_IN_PROGRESS.
+   */
   async lead(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
     const before = this.#shards.get(partition);
     if (before !== undefined) {
@@ -65,15 +68,16 @@ export class GroupShards {
     await shard.load();
   }
 
-  /** This broker leads the partition no longer. */
+  /** Unloads a partition that this broker no longer leads. */
   resign(partition: number): void {
     this.#shards.get(partition)?.shard.close();
     this.#shards.delete(partition);
   }
 
   /**
-   * The newest state of the group's shard, which may be ahead of what is durable: to see what will have to be asked, never for answers.
-   * @throws CoordinatorError when this broker does not coordinate the group, or not yet
+   * Returns the latest state of the group's shard, which may not be durable. Use it only to plan a request,
+   * never to build a response.
+   * @throws CoordinatorError if this broker is not the group's coordinator or is still loading
    */
   stateOf(groupId: string): GroupState {
     const partition = this.partitionFor(groupId);
@@ -99,24 +103,29 @@ export class GroupShards {
     return held;
   }
 
-  /** Decides something about a group. @throws CoordinatorError (rejects) when there is no answer */
+  /**
+   * Runs a decision on the group's shard. Rejects with a CoordinatorError if the shard cannot complete it.
+   */
   decide<Answer>(groupId: string, decide: Decide): Promise<Answer> {
     return this.decideIn(this.partitionFor(groupId), decide);
   }
 
-  /** Decides something about the groups of one partition. @throws CoordinatorError (rejects) when there is no answer */
+  /**
+   * Runs a decision on the partition's shard. Rejects with a CoordinatorError if the shard cannot complete
+   * it.
+   */
   decideIn<Answer>(partition: number, decide: Decide): Promise<Answer> {
     const held = this.#shards.get(partition);
     if (held !== undefined) return held.shard.request<Answer>(decide);
     return Promise.reject(notLed(partition));
   }
 
-  /** Decides the same in each partition that this broker leads. */
+  /** Runs the same decision on every shard. */
   decideInAll<Answer>(decide: Decide): Promise<PromiseSettledResult<Answer>[]> {
     return Promise.allSettled([...this.#shards.values()].map(({ shard }) => shard.request<Answer>(decide)));
   }
 
-  /** Group ids by the partition that keeps them, each once. */
+  /** Groups the distinct group IDs by partition. */
   byPartition(groupIds: Iterable<string>): Map<number, string[]> {
     return Map.groupBy(new Set(groupIds), (groupId) => this.partitionFor(groupId));
   }

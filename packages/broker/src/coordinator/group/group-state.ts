@@ -1,9 +1,12 @@
-// The state of one partition of `__consumer_offsets`: the groups that hash to it and their committed offsets, as a state machine for CoordinatorShard.
+// The state machine of one `__consumer_offsets` partition, run by CoordinatorRuntime. It holds the groups
+// that hash to the partition and their committed offsets.
 //
-// Must stay true:
-//   - what records say is changed by `apply` alone; what is memory only (who waits, deadlines) by `applyChange`;
-//   - a group that is Empty or Stable is, but for protocols that were not chosen and pending ids, what its last record says;
-//   - whoever has committed offsets is a group, if only an Empty one that nobody has ever joined.
+// Invariants:
+// - Only `apply` changes persisted state. Only `applyChange` changes in-memory state, such as pending
+//   requests and deadlines.
+// - A classic group that is Empty or Stable matches its last record, except for unselected protocols and
+//   pending member IDs.
+// - Every committed offset belongs to a group, even if that is an Empty group that no member has joined.
 import assert from 'node:assert/strict';
 import type { CoordinatorRecord, TransactionalProducer } from '../coordinator-log.ts';
 import type { CoordinatorState, DecisionContext } from '../coordinator-shard.ts';
@@ -39,12 +42,12 @@ export type { GroupChange, GroupDecision } from './group-decision.ts';
 export class GroupState implements CoordinatorState<GroupChange> {
   readonly settings: GroupSettings;
   readonly topics: TopicCatalog;
-  /** Groups of the newer kinds: a group is of one of them, or a classic one. */
+  /** A group ID belongs to at most one group type: consumer, share, streams or classic. */
   readonly consumers: ConsumerGroups;
   readonly shares: ShareGroups;
   readonly streams: StreamsGroups;
   readonly offsets: CommittedOffsets;
-  /** What open transactions have committed. */
+  /** Offsets committed in open transactions. */
   readonly pending: TransactionalOffsets;
   readonly verifications = new TransactionVerifications();
   readonly #groups: UndoMap<string, ClassicGroup>;
@@ -56,7 +59,10 @@ export class GroupState implements CoordinatorState<GroupChange> {
   readonly #storedInAll: () => number;
   readonly #membersInAll: () => MemberMemory;
 
-  /** @param outside `storedInAll`, `membersInAll`: `storedBytes` and `memberMemory` of all partitions together; of this one if left out */
+  /**
+   * @param deps `totalStoredBytes` and `totalMemberMemory` sum over all shards. They default to this shard's
+   *   values.
+   */
   constructor(
     settings: GroupSettings,
     undo: UndoLog,
@@ -91,18 +97,18 @@ export class GroupState implements CoordinatorState<GroupChange> {
     };
   }
 
-  /** Who takes no more than before goes on, however full it is. */
+  /** Whether the member memory limit allows the growth. A change that adds no bytes is always allowed. */
   hasRoomFor(growth: Growth): boolean {
     return growth.bytes <= 0 || hasRoomFor(growth, this.#membersInAll(), this.settings.maxMembersBytes);
   }
 
-  /** What is read again at the next start, as it lies in memory: groups without their members, and offsets, committed or pending. */
+  /** Estimated memory used by groups (excluding members) and by committed and pending offsets. */
   get storedBytes(): number {
     const ids = this.#idBytes + this.consumers.idBytes + this.shares.idBytes + this.streams.idBytes;
     return this.groupCount * GROUP_BYTES + ids + this.offsets.bytes + this.pending.bytes;
   }
 
-  /** How much more may be stored. */
+  /** Bytes remaining before `maxStoredBytes` is reached. */
   get room(): number {
     return this.settings.maxStoredBytes - this.#storedInAll();
   }
@@ -111,7 +117,6 @@ export class GroupState implements CoordinatorState<GroupChange> {
     return this.#groups.size + this.consumers.size + this.shares.size + this.streams.size;
   }
 
-  /** A classic group. */
   group(groupId: string): ClassicGroup | undefined {
     return this.#groups.get(groupId);
   }
@@ -120,12 +125,12 @@ export class GroupState implements CoordinatorState<GroupChange> {
     return this.#groups.values();
   }
 
-  /** Whether there is such a group, and it is not a classic one. */
+  /** Whether the ID belongs to a consumer, share or streams group. */
   isOfNewKind(groupId: string): boolean {
     return [this.consumers, this.shares, this.streams].some((kind) => kind.get(groupId) !== undefined);
   }
 
-  /** The group, if it is of a newer kind that commits offsets. */
+  /** Returns the group if it is a consumer or streams group. Share groups do not commit offsets. */
   offsetGroup(groupId: string): OffsetGroup | undefined {
     const consumers = this.consumers.get(groupId);
     if (consumers !== undefined) return offsetsOfConsumers(consumers);
@@ -164,7 +169,7 @@ export class GroupState implements CoordinatorState<GroupChange> {
         : this.consumers.apply(read)
           ? read.groupId
           : undefined;
-    // A group that was known by its offsets only has members now.
+    // The new group replaces a classic group that existed only to hold offsets.
     if (made !== undefined) this.#groups.delete(made);
   }
 
@@ -174,7 +179,7 @@ export class GroupState implements CoordinatorState<GroupChange> {
     producer: TransactionalProducer | undefined,
   ): void {
     if (offset === undefined) {
-      // What transactions have pending lies before the tombstone in the log, so it is gone too.
+      // Pending transactional offsets precede the tombstone in the log, so it deletes them too.
       this.offsets.delete(groupId, topic, partition);
       this.pending.delete(groupId, topic, partition);
       return;
@@ -191,7 +196,8 @@ export class GroupState implements CoordinatorState<GroupChange> {
     const ended = this.pending.end(producerId);
     if (ended === undefined || !committed) return;
     for (const { groupId, topic, partition, offset } of ended.all()) {
-      // The log says which of two commits is the later one: compaction keeps the last record of a key, whichever it belongs to.
+      // The commit with the higher log offset wins. This matches compaction, which keeps the last record of a
+      // key.
       const other = this.offsets.get(groupId, topic, partition);
       if (other === undefined || other.recordOffset < offset.recordOffset)
         this.offsets.set(groupId, topic, partition, offset);
@@ -225,8 +231,8 @@ export class GroupState implements CoordinatorState<GroupChange> {
   }
 
   /**
-   * Every member of the log has its full session to be heard of again; a group that somebody had left goes on with its rebalance; one that grew beyond what is
-   * allowed now is rebalanced.
+   * Gives every loaded member a full session timeout. Resumes rebalances that were in progress, and
+   * rebalances groups that exceed the current `maxGroupSize`.
    */
   loaded(context: DecisionContext): GroupDecision {
     const parts = [...this.groups()].map((group) => {
@@ -273,7 +279,7 @@ export class GroupState implements CoordinatorState<GroupChange> {
     return next === Infinity ? undefined : next;
   }
 
-  /** In the order of `expire`. */
+  /** Checks the group types in the same order as `expire`. */
   putOff({ monotonicMs }: DecisionContext): boolean {
     const kinds = [this.consumers.timers, this.shares.timers, this.streams.timers, this.#deadlines];
     return kinds.some((timers) => timers.putOff(monotonicMs));
@@ -301,7 +307,7 @@ export class GroupState implements CoordinatorState<GroupChange> {
     const due = this.#deadlines.earliest();
     assert(due !== undefined && due.atMs <= context.monotonicMs, 'called when something is due');
     const group = this.group(due.key);
-    // A group that a roll back undid: nothing is left to be done for it.
+    // A rollback removed the group, so only its deadlines remain to be cleared.
     if (group === undefined) return { records: [], changes: [forgotten(due.key, context)], replies: [] };
     const transition = new GroupTransition(group, context, this.settings);
     expireDeadlines(transition, this.#deadlines.endedSessions(group.groupId, context.monotonicMs));

@@ -1,11 +1,11 @@
-// What happens in a group, written down line by line, so that a test is a story that can be read:
+// Sends classic group requests and records them, with their responses, as a readable transcript:
 //
-//   a joins                                  what is sent, by whom
-//     a joined: MEMBER_ID_REQUIRED           what is answered, whenever that is
-//   3000 ms
+//   a joins                                  a request
+//     a joined: MEMBER_ID_REQUIRED           a response, listed when it arrives
+//   3000 ms                                  elapsed time
 //
-// Members go by names; the ids that the coordinator gave them are kept here. The coordinator is whatever answers requests: the one under test, or a
-// real Kafka behind a socket, which must tell the same story.
+// Members are addressed by short names, which the transcript maps to member IDs. The coordinator is either
+// the one under test or Apache Kafka over TCP. Both must produce the same transcript.
 import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
 import { newHeartbeatRequest } from '@moldau/protocol/generated/heartbeat.ts';
 import { newJoinGroupRequest } from '@moldau/protocol/generated/join-group.ts';
@@ -22,7 +22,7 @@ import { newTxnOffsetCommitRequest } from '@moldau/protocol/generated/txn-offset
 import type { TransactionalProducer } from '../coordinator-log.ts';
 import type { GroupCoordinator } from './group-coordinator.ts';
 
-/** Whatever answers the requests of groups. */
+/** The classic group APIs, served by Moldau or by Apache Kafka. */
 export type AnyCoordinator = Pick<
   GroupCoordinator,
   | 'joinGroup'
@@ -38,18 +38,18 @@ export type AnyCoordinator = Pick<
   | 'deleteGroups'
 >;
 
-/** The world in which the story happens. */
+/** The environment in which a scenario runs. */
 export interface Stage {
   coordinator: AnyCoordinator;
-  /** Lets everything happen that happens without time passing. */
+  /** Waits for all work that does not depend on the clock. */
   quiet(): Promise<void>;
   pass(ms: number): Promise<void>;
-  /** How much slower than told the story happens: a real process needs time to answer. */
+  /** Multiplier for all durations, so that a real broker has time to respond. */
   readonly timeScale: number;
   readonly transactions: Transactions;
 }
 
-/** Whoever coordinates the transactions of the story. */
+/** The transaction coordinator that a scenario uses. */
 export interface Transactions {
   init(transactionalId: string): Promise<TransactionalProducer>;
   addGroup(transactionalId: string, groupId: string): Promise<void>;
@@ -58,7 +58,7 @@ export interface Transactions {
 }
 
 export interface TransactionalCommitOptions {
-  /** Whose ids and generation it carries; without one, those of nobody. */
+  /** The member whose IDs and generation the commit carries. Default: no member. */
   readonly member?: string;
   readonly memberOptions?: MemberOptions;
   readonly topic?: string;
@@ -75,7 +75,7 @@ export interface JoinOptions {
   readonly protocols?: readonly string[];
   readonly type?: string;
   readonly version?: number;
-  /** Instead of the one that the name stands for. */
+  /** Overrides the member ID that the name maps to. */
   readonly memberId?: string;
   readonly session?: number;
   readonly rebalance?: number;
@@ -91,7 +91,7 @@ export interface MemberOptions {
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const textOf = (content: Uint8Array): string => new TextDecoder().decode(content);
 
-/** The metadata of a consumer that subscribes to the topics: ConsumerProtocolSubscription version 0. */
+/** Encodes a version 0 ConsumerProtocolSubscription for the topics. */
 export function subscription(...topics: string[]): Uint8Array {
   const parts = topics.flatMap((topic) => [0, topic.length, ...bytes(topic)]);
   return Uint8Array.from([0, 0, 0, 0, 0, topics.length, ...parts, 255, 255, 255, 255]);
@@ -102,10 +102,10 @@ const error = (code: number): string => errorName(code);
 export class GroupTranscript {
   readonly groupId: string;
   readonly #stage: Stage;
-  /** Answers are put into words when they are read: only then are all names known. */
+  /** Responses are formatted lazily, because member names may be unknown when they arrive. */
   readonly #lines: (string | (() => string))[] = [];
   readonly #ids = new Map<string, string>();
-  /** By every id ever given out: the name, numbered from the second id on. */
+  /** Maps every issued member ID to its name. A member's second and later IDs get a numeric suffix. */
   readonly #names = new Map<string, string>();
   readonly #generations = new Map<string, number>();
   readonly #producers = new Map<string, TransactionalProducer>();
@@ -115,7 +115,9 @@ export class GroupTranscript {
     this.groupId = groupId;
   }
 
-  /** The story so far; the next call begins a new chapter. Answers that came together are in alphabetical order. */
+  /**
+   * Returns the transcript since the last call. Responses that arrived together are sorted alphabetically.
+   */
   read(): string {
     const lines: string[] = [];
     let answers: string[] = [];
@@ -133,7 +135,7 @@ export class GroupTranscript {
     return this.#ids.get(name) ?? '';
   }
 
-  /** The name forgets the id it was given: the process was restarted. */
+  /** Clears the member's ID, as a client restart does. */
   forget(name: string): void {
     this.#ids.delete(name);
   }
@@ -178,7 +180,7 @@ export class GroupTranscript {
     );
   }
 
-  /** @param assignments by name, when the member is the leader */
+  /** @param assignments by member name. Only the leader sends them. */
   async sync(
     name: string,
     assignments: Record<string, string> = {},
@@ -212,7 +214,7 @@ export class GroupTranscript {
     );
   }
 
-  /** @param members names, or `=instance` for a static member by its instance id alone */
+  /** @param members member names, or `=instance` to address a static member by its instance ID */
   async leave(...members: readonly string[]): Promise<void> {
     const request = newLeaveGroupRequest({
       groupId: this.groupId,
@@ -232,7 +234,7 @@ export class GroupTranscript {
     );
   }
 
-  /** Commits `offset` for partition 0 of the topic; without a name for no member. */
+  /** Commits `offset` for partition 0 of the topic. If `name` is undefined, commits without a member ID. */
   async commit(
     name: string | undefined,
     offset: number,
@@ -269,13 +271,13 @@ export class GroupTranscript {
     );
   }
 
-  /** The producer begins anew: a transaction that it has open is aborted. */
+  /** Initializes the producer, which aborts its open transaction. */
   async init(producer: string): Promise<void> {
     this.#lines.push(`${producer} begins`);
     this.#producers.set(producer, await this.#stage.transactions.init(this.#transactionalId(producer)));
   }
 
-  /** The producer's transaction gets the group's partition (AddOffsetsToTxn). */
+  /** Adds the group to the producer's transaction (AddOffsetsToTxn). */
   async addGroup(producer: string): Promise<void> {
     this.#lines.push(`${producer} adds the group`);
     await this.#stage.transactions.addGroup(this.#transactionalId(producer), this.groupId);
@@ -327,7 +329,7 @@ export class GroupTranscript {
     );
   }
 
-  /** Fetches the offset of partition 0 of the topic, stable or not. */
+  /** Fetches the offset of partition 0 of the topic. */
   async fetchOne(topic: string, requireStable: boolean): Promise<void> {
     const topics = [{ name: topic, topicId: ZERO_UUID, partitionIndexes: [0] }];
     const request = newOffsetFetchRequest({
@@ -403,7 +405,7 @@ export class GroupTranscript {
     );
   }
 
-  /** Lists this group if it is among those of the states and types. */
+  /** Lists this group if it matches the state and type filters. */
   async list(statesFilter: string[] = [], typesFilter: string[] = []): Promise<void> {
     await this.#tell(
       `list ${[...statesFilter, ...typesFilter].join()}`,
@@ -430,7 +432,7 @@ export class GroupTranscript {
     );
   }
 
-  /** Each story has transactional ids of its own. */
+  /** Transactional IDs are unique per scenario. */
   #transactionalId(producer: string): string {
     return `${this.groupId}-${producer}`;
   }

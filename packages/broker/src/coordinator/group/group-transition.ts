@@ -1,5 +1,6 @@
-// One decision about one group while it is being made: the group as it is so far, and what else is to happen. The functions of the protocol
-// (rebalance.ts, join-group.ts, ...) move it forward; nothing outside it changes until the decision is enacted.
+// Builds one decision about a classic group. The protocol functions update a working copy of the group and
+// collect records, replies and session starts. The coordinator's state changes only when the decision is
+// executed.
 import type { CoordinatorRecord } from '../coordinator-log.ts';
 import type { DecisionContext, Reply, ReplyId } from '../coordinator-shard.ts';
 import type { ClassicGroup, ClassicGroupState, ClassicMember } from './classic-group.ts';
@@ -7,7 +8,7 @@ import type { GroupSettings } from './group-settings.ts';
 import { groupMetadataRecord, rebalancingGroupRecord } from './group-records.ts';
 import type { JoinAnswer, SyncAnswer } from './group-answer.ts';
 
-/** A member whose session begins anew and ends `timeoutMs` from now. */
+/** Restarts a member's session, which then expires `timeoutMs` from now. */
 export interface SessionStart {
   readonly memberId: string;
   readonly timeoutMs: number;
@@ -27,7 +28,7 @@ export class GroupTransition {
     this.settings = settings;
   }
 
-  /** The group as it will be. */
+  /** The working copy of the group. */
   get group(): ClassicGroup {
     return this.#group;
   }
@@ -40,7 +41,7 @@ export class GroupTransition {
     this.update({ state, stateTimestampMs: this.context.nowMs });
   }
 
-  /** Adds the member or replaces the one of its id. */
+  /** Adds or replaces a member. */
   putMember(member: ClassicMember): void {
     this.update({ members: this.#group.members.with(member) });
   }
@@ -51,13 +52,14 @@ export class GroupTransition {
     return changed;
   }
 
-  /** Changes many members at once. */
+  /** Updates every member in one pass. */
   mapMembers(change: (member: ClassicMember) => ClassicMember): void {
     this.update({ members: this.#group.members.map(change) });
   }
 
   /**
-   * Takes members or pending ids out. Requests of theirs that still wait are answered UNKNOWN_MEMBER_ID, so that a client that lives joins again.
+   * Removes members or pending member IDs. Their pending requests fail with UNKNOWN_MEMBER_ID, so that a live
+   * client rejoins.
    */
   remove(memberIds: ReadonlySet<string>): void {
     for (const memberId of memberIds) {
@@ -79,17 +81,17 @@ export class GroupTransition {
     });
   }
 
-  /** Answers the member's waiting JoinGroup, if there is one. The caller forgets that it waited. */
+  /** Responds to the member's pending JoinGroup, if any. The caller must clear `awaitingJoin`. */
   replyToJoin(member: ClassicMember, answer: JoinAnswer): boolean {
     return this.#replyTo(member.awaitingJoin, answer);
   }
 
-  /** Answers the member's waiting SyncGroup, if there is one. The caller forgets that it waited. */
+  /** Responds to the member's pending SyncGroup, if any. The caller must clear `awaitingSync`. */
   replyToSync(member: ClassicMember, answer: SyncAnswer): boolean {
     return this.#replyTo(member.awaitingSync, answer);
   }
 
-  /** Answers the request that is decided on. */
+  /** Responds to the current request. */
   reply(answer: unknown): void {
     this.replies.push({ to: this.context.reply, answer });
   }
@@ -98,12 +100,15 @@ export class GroupTransition {
     this.sessions.push({ memberId, timeoutMs });
   }
 
-  /** Stores the group as it is now. */
+  /** Adds a record with the group's current state. */
   store(): void {
     this.records.push(groupMetadataRecord(this.#group));
   }
 
-  /** Stores that the group is rebalancing, and those of its members who know that they are. Nothing to say of an Empty one, which is stored as that. */
+  /**
+   * Adds a record that marks the group as rebalancing. Does nothing for an Empty group, which has its own
+   * record.
+   */
   storeRebalancing(): void {
     if (this.#group.state !== 'Empty') this.records.push(rebalancingGroupRecord(this.#group));
   }

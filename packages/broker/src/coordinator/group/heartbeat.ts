@@ -1,4 +1,3 @@
-// Heartbeat: a member says that it lives, and learns whether it has to join again.
 import { findMember } from './classic-group.ts';
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { GroupTransition } from './group-transition.ts';
@@ -9,7 +8,10 @@ export interface HeartbeatRequest {
   readonly generationId: number;
 }
 
-/** Prolongs the member's session. Nothing else changes, whatever the answer. */
+/**
+ * Handles Heartbeat. Extends the member's session and reports whether it must rejoin. Never changes the
+ * group.
+ */
 export function heartbeat(transition: GroupTransition, request: HeartbeatRequest): ErrorName {
   const { group } = transition;
   const member = findMember(group, request.memberId, request.groupInstanceId);

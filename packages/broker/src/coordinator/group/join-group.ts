@@ -1,11 +1,13 @@
-// JoinGroup: somebody wants to be a member, or a member has something new to say. What happens depends on who asks:
+// Handles JoinGroup for classic groups. The behaviour depends on the IDs in the request:
 //
-//   no member id, no instance id     v4+: is given an id and has to come again with it (MEMBER_ID_REQUIRED, KIP-394), so that a client which
-//                                    went away in between leaves nothing behind that the others wait for; before v4: joins at once
-//   no member id, an instance id     joins under a new id, taking the place of whoever held the instance id (static-member.ts)
-//   a member id                      joins if the id was given out; if it is a member's, that member joins again
+// - No member ID and no instance ID: from v4, the client gets an ID and must retry with it
+//   (MEMBER_ID_REQUIRED, KIP-394). A client that disconnects in between then leaves no member that delays the
+//   rebalance. Older versions join immediately.
+// - An instance ID only: the client joins with a new member ID and replaces the previous holder of the
+//   instance ID.
+// - A member ID: a pending ID becomes a member, and an existing member rejoins.
 //
-// The answer comes at once where nothing has to be waited for, else when the join phase ends (rebalance.ts).
+// The response is sent immediately if no rebalance is needed, and otherwise when the join phase ends.
 import { findMember, isLeader, NO_ASSIGNMENT, sameProtocols, supportsProtocols } from './classic-group.ts';
 import type { ClassicGroup, ClassicMember, MemberProtocol } from './classic-group.ts';
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
@@ -15,7 +17,7 @@ import { newMemberId } from './member-id.ts';
 import { generationAnswer, prepareRebalance, rebalanceOrCompleteJoin } from './rebalance.ts';
 import { replaceStaticMember } from './static-member.ts';
 
-/** A JoinGroup request with what is known of who sent it. */
+/** A JoinGroup request and the client's identity. */
 export interface JoinRequest {
   readonly apiVersion: number;
   readonly clientId: string;
@@ -28,17 +30,17 @@ export interface JoinRequest {
   readonly protocols: readonly MemberProtocol[];
 }
 
-/** From this version on a new dynamic member has to come again with the id it was given. */
+/** From this version on, a new dynamic member must retry with the member ID that it is given. */
 const MEMBER_ID_REQUIRED_VERSION = 4;
 
 /**
- * Lets the client join the group.
- * @param isNewGroup the group did not exist: it is stored, so that it outlives a restart even if nobody completes the join
+ * Adds the client to the group, or rejoins an existing member.
+ * @param isNewGroup if true, the group is stored, so that it survives a restart even if no join completes
  */
 export function joinGroup(transition: GroupTransition, request: JoinRequest, isNewGroup: boolean): void {
   const error = refusal(transition, request);
   if (error !== undefined) {
-    // Whoever finds the group full is no longer waited for.
+    // Remove the rejected member so that the rebalance does not wait for it.
     if (error === 'GROUP_MAX_SIZE_REACHED') transition.remove(new Set([request.memberId]));
     transition.reply({ error, memberId: error === 'GROUP_MAX_SIZE_REACHED' ? '' : request.memberId });
   } else if (isNewGroup) {
@@ -60,8 +62,8 @@ function refusal(transition: GroupTransition, request: JoinRequest): ErrorName |
 }
 
 /**
- * Whether the group may take whoever asks. In a join phase those count who have joined, so that with a lowered limit the last to join again are
- * turned away; otherwise the members.
+ * Whether the group has capacity for the member. During a join phase only the members that have rejoined are
+ * counted, so after the limit is lowered the last ones to rejoin are rejected.
  */
 function hasRoom(group: ClassicGroup, memberId: string, maxGroupSize: number): boolean {
   if (group.state === 'Empty') return true;
@@ -131,12 +133,12 @@ function rejoin(transition: GroupTransition, request: JoinRequest): void {
       rebalanceOrCompleteJoin(transition);
       return;
     case 'CompletingRebalance':
-      // The answer got lost, most likely.
+      // An identical request probably means that the client lost the response.
       if (!changed) transition.reply(generationAnswer(group, member));
       else rejoinAndRebalance(transition, member, request);
       return;
     case 'Stable':
-      // A leader that joins again wants a new assignment: the topics have changed, say.
+      // A leader rejoins to request a new assignment, for example after topic metadata has changed.
       if (isLeader(group, member.memberId) || changed) rejoinAndRebalance(transition, member, request);
       else transition.reply(generationAnswer(group, member));
       return;
@@ -150,7 +152,9 @@ function rejoinAndRebalance(transition: GroupTransition, member: ClassicMember, 
   prepareRebalance(transition);
 }
 
-/** The member waits for the end of the join phase with this request; one that it sent before is over. */
+/**
+ * Makes this request the member's pending JoinGroup. An earlier pending one fails with REBALANCE_IN_PROGRESS.
+ */
 export function awaitJoin(
   transition: GroupTransition,
   member: ClassicMember,

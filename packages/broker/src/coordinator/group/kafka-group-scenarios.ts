@@ -1,9 +1,12 @@
-// Tells the stories of group-scenarios.ts to a broker behind a socket and prints how they come out, in the form of the golden file:
+// Runs the classic group scenarios against a real broker and prints the transcripts in golden file format:
 //
-//   node kafka-group-scenarios.ts HOST:PORT [part of a name]
+//   node kafka-group-scenarios.ts HOST:PORT [name filter]
 //
-// The broker needs a transaction coordinator, topics `orders` and `payments` with 3 partitions, and SCENARIO_SETTINGS times TIME_SCALE:
-//   group.initial.rebalance.delay.ms=1500 group.min.session.timeout.ms=2500 group.max.session.timeout.ms=300000 group.max.size=3
+// The broker needs a transaction coordinator and the topics `orders` and `payments` with 3 partitions each.
+// Its config must be SCENARIO_CONFIG scaled by TIME_SCALE:
+//
+//   group.initial.rebalance.delay.ms=1500 group.min.session.timeout.ms=2500
+//   group.max.session.timeout.ms=300000 group.max.size=3
 import { setTimeout as sleep } from 'node:timers/promises';
 import { joinGroupRequest, joinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
 import { syncGroupRequest, syncGroupResponse } from '@moldau/protocol/generated/sync-group.ts';
@@ -44,7 +47,7 @@ import { GroupTranscript } from './group-transcript.ts';
 import type { AnyCoordinator, Transactions } from './group-transcript.ts';
 
 const TIME_SCALE = 5;
-/** How long a broker may take to answer what it answers at once. */
+/** How long to wait for responses that the broker does not delay. */
 const QUIET_MS = 300;
 
 const [address = '127.0.0.1:9092', part = ''] = process.argv.slice(2);
@@ -68,10 +71,10 @@ const coordinator: AnyCoordinator = {
 const initProducerId = over(initProducerIdRequest, initProducerIdResponse);
 const addOffsetsToTxn = over(addOffsetsToTxnRequest, addOffsetsToTxnResponse);
 const endTxn = over(endTxnRequest, endTxnResponse);
-/** Versions of clients before KIP-890: the epoch stays when a transaction ends. */
+/** Versions from before KIP-890, in which ending a transaction does not bump the epoch. */
 const VERSIONS = { initProducerId: 4, addOffsetsToTxn: 3, endTxn: 4 };
 const TRANSACTION_TIMEOUT_MS = 60_000;
-/** How long markers may take. */
+/** How long to wait for transaction markers. */
 const MARKERS_MS = 500;
 const RETRIABLE: ReadonlySet<number> = new Set([
   ErrorCode.CONCURRENT_TRANSACTIONS,
@@ -80,7 +83,7 @@ const RETRIABLE: ReadonlySet<number> = new Set([
   ErrorCode.NOT_COORDINATOR,
 ]);
 
-/** Asks until the answer says that it is done: transactions of before may still be ending. */
+/** Retries on retriable errors, which occur while an earlier transaction is still completing. */
 async function untilDone<Response extends { readonly errorCode: number }>(
   ask: () => Promise<Response>,
 ): Promise<Response> {
@@ -135,7 +138,7 @@ const client = (apiVersion: number): ClientContext => ({
   clientHost: '/127.0.0.1',
 });
 
-/** Has the internal topics made, and waits until they have leaders. */
+/** Triggers creation of the internal topics and waits until they have leaders. */
 async function findCoordinators(): Promise<void> {
   const find = over(findCoordinatorRequest, findCoordinatorResponse);
   for (const keyType of [0, 1]) {

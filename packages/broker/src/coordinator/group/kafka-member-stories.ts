@@ -1,5 +1,6 @@
-// Tells stories of groups of the newer kinds to a broker behind a socket and prints how they come out, in the form of the golden files. The broker needs topics
-// `orders` and `payments` with 3 partitions, and the settings that each kafka-*-scenarios.ts names.
+// Runs consumer, share or streams group scenarios against a real broker and prints the transcripts in golden
+// file format. The broker needs the topics `orders` and `payments` with 3 partitions each, and the config
+// listed in the calling kafka-*-scenarios.ts.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
@@ -18,7 +19,7 @@ import type { MemberStage, MemberTranscript, OffsetCoordinator } from './member-
 
 const TIME_SCALE = 5;
 
-/** Has `__consumer_offsets` made, and waits until it has leaders. */
+/** Triggers creation of `__consumer_offsets` and waits until it has leaders. */
 export async function findCoordinator(over: Asks): Promise<void> {
   const find = over(findCoordinatorRequest, findCoordinatorResponse);
   for (;;) {
@@ -31,8 +32,8 @@ export async function findCoordinator(over: Asks): Promise<void> {
 }
 
 /**
- * @param part of the names of those that are told
- * @param quietMs how long a broker may take for what it does by itself
+ * @param filter only scenarios whose names contain this text are run
+ * @param idleMs how long to wait for the broker's background work
  */
 export async function tellMemberStories<
   Coordinator extends OffsetCoordinator,

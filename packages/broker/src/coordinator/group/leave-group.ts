@@ -1,13 +1,17 @@
-// LeaveGroup: members go, of their own accord or removed by an administrator, who may name a static member by its instance id alone. Several can
-// go at once, each with an answer of its own; the rebalance that follows is one.
+// LeaveGroup removes one or more members and triggers a single rebalance. An administrator may identify a
+// static member by its instance ID alone.
 //
-// That somebody left outlives a restart in the middle of that rebalance, which would wait for him until the end of his session otherwise. Kafka forgets it.
+// Unlike Kafka, the coordinator persists the departure. Otherwise a restart during the rebalance would
+// restore the member and wait for its session to expire.
 import { findMember } from './classic-group.ts';
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { GroupTransition } from './group-transition.ts';
 import { removeAndRebalance } from './rebalance.ts';
 
-/** Groups of more members are not stored when one leaves: if all of them did, one by one, it would take the square of their number in bytes. */
+/**
+ * Departures from larger groups are not persisted. If all members left one by one, the bytes written would be
+ * quadratic in the group size.
+ */
 const MAX_STORED_MEMBERS = 100;
 
 export interface LeavingMember {

@@ -1,20 +1,21 @@
-// A group of one of the newer kinds as an immutable value: share groups (KIP-932) and streams groups (KIP-1071) are such values, with more to each.
+// The state, serialization and storage that share groups (KIP-932) and streams groups (KIP-1071) have in
+// common. A group is an immutable value.
 import type { TargetPartitions } from './consumer/member-partitions.ts';
 
 export interface MemberGroup<Member> {
   readonly groupId: string;
   readonly groupEpoch: number;
-  /** Of all topics that matter to the group, as they were at that epoch (consumer/topic-hash.ts). */
+  /** Hash of the metadata of the group's topics, as of `groupEpoch`. */
   readonly metadataHash: bigint;
   readonly assignmentEpoch: number;
-  /** When that was, milliseconds since 1970; 0 for never. */
+  /** When the target assignment was computed, in milliseconds since the Unix epoch. 0 if never. */
   readonly assignedAtMs: number;
   readonly members: ReadonlyMap<string, Member>;
-  /** What each member is to have in the end. */
+  /** The target assignment of each member. */
   readonly targets: ReadonlyMap<string, TargetPartitions>;
 }
 
-/** What is true of a group that there has never been. */
+/** The initial fields of a new group. */
 export const NEW_MEMBER_GROUP = {
   groupEpoch: 1,
   metadataHash: 0n,
@@ -24,7 +25,7 @@ export const NEW_MEMBER_GROUP = {
   targets: new Map<string, never>(),
 };
 
-/** Members are gone: what they had is for others, in the next epoch. */
+/** Removes members and bumps the group epoch, so that their partitions are reassigned. */
 export function withoutMembers<Group extends MemberGroup<unknown>>(
   group: Group,
   memberIds: readonly string[],

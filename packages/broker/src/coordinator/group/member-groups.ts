@@ -1,5 +1,3 @@
-// All groups of one kind of one partition of `__consumer_offsets`, where each group is a value (MemberGroup): what their records say, what changes without a
-// record, and when something is due.
 import type { CoordinatorRecord } from '../coordinator-log.ts';
 import { UndoMap, type UndoLog } from '../undo-log.ts';
 import { MemberTimers, type TimerStart } from './consumer/member-timers.ts';
@@ -7,17 +5,21 @@ import type { GroupFormat } from './group-format.ts';
 import type { MemberGroup } from './member-group.ts';
 import { growthOf, NO_GROWTH, NO_MEMBERS, type Growth, type MemberMemory } from './member-memory.ts';
 
-/** What changes of a group without a record. */
+/** An in-memory change to a group that has no record. */
 export interface MemberGroupChange<Group> {
   readonly groupId: string;
-  /** Parts of the group that no record holds. */
+  /** Fields of the group that are not persisted. */
   readonly unstored?: Partial<Group>;
   readonly timers: readonly TimerStart[];
   readonly nowMs: number;
-  /** What was due by `nowMs` has been dealt with. */
+  /** True if all deadlines up to `nowMs` have been handled. */
   readonly settled?: boolean;
 }
 
+/**
+ * Holds all share groups, or all streams groups, of one `__consumer_offsets` partition, with their timers and
+ * memory usage.
+ */
 export class MemberGroups<Member, Group extends MemberGroup<Member>> {
   readonly timers = new MemberTimers();
   readonly #format: GroupFormat<Member, Group>;
@@ -27,7 +29,7 @@ export class MemberGroups<Member, Group extends MemberGroup<Member>> {
   #bytes = 0;
   #idBytes = 0;
 
-  /** @param bytesOf members with all that their group knows, as an estimate */
+  /** @param estimateBytes estimates the memory used by a group and its members */
   constructor(undo: UndoLog, format: GroupFormat<Member, Group>, bytesOf: (group: Group) => number) {
     this.#bytesOf = bytesOf;
     this.#format = format;
@@ -51,18 +53,21 @@ export class MemberGroups<Member, Group extends MemberGroup<Member>> {
     return this.#bytes;
   }
 
-  /** Of the names of the groups. */
+  /** Total length of the group IDs. */
   get idBytes(): number {
     return this.#idBytes;
   }
 
-  /** What the group would take more in memory. */
+  /** Returns the additional memory needed to replace the stored group with `after`. */
   growthTo(after: Group): Growth {
     const before = this.#groups.get(after.groupId);
     return before === after ? NO_GROWTH : growthOf(this.#memoryOf(before), this.#memoryOf(after));
   }
 
-  /** What members have left behind counts as one of them: otherwise each who came and went would find a whole share. */
+  /**
+   * State left by departed members counts as one member. Otherwise a client could get a full fair share each
+   * time it joins and leaves.
+   */
   #memoryOf(group: Group | undefined): MemberMemory {
     const bytes = group === undefined ? 0 : this.#bytesOf(group);
     return group === undefined || bytes === 0
@@ -78,7 +83,7 @@ export class MemberGroups<Member, Group extends MemberGroup<Member>> {
     return this.#groups.values();
   }
 
-  /** What a record says is so from now on. Returns the id of a group that it made. */
+  /** Applies a record. Returns the group ID if the record created a group. */
   apply(record: CoordinatorRecord): string | undefined {
     const read = this.#format.read(record);
     if (read === undefined) return undefined;
@@ -101,12 +106,12 @@ export class MemberGroups<Member, Group extends MemberGroup<Member>> {
     }
     if (unstored !== undefined) this.#groups.set(groupId, { ...group, ...unstored });
     this.timers.start(groupId, timers, nowMs);
-    // Timers of the group itself are under no member's name.
+    // Group-level timers use the empty member ID.
     const isKnown = (memberId: string): boolean => memberId === '' || group.members.has(memberId);
     if (settled === true) this.timers.settle(groupId, nowMs, isKnown);
   }
 
-  /** Timers for all members that have none: after a start, and after a roll back brought members back. */
+  /** Starts the timers of members that have none, after loading or after a rollback restored them. */
   restoreTimers(nowMs: number, timersOf: (groupId: string, member: Member) => readonly TimerStart[]): void {
     for (const { groupId, members } of this.#groups.values()) {
       const timers = [...members.values()].flatMap((member) => timersOf(groupId, member));

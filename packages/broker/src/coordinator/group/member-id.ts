@@ -1,14 +1,16 @@
-// Member ids are given out by the coordinator: a name for people to read, and a random UUID (version 4) that nobody guesses.
 import type { Random } from '@moldau/runtime';
 
-/** Keeps the id within what a string of the protocol can be, whatever the client calls itself. */
+/** Keeps the member ID within the protocol's string length limit. */
 const MAX_PREFIX_LENGTH = 8_192;
 
-/** `<prefix>-<uuid>`; the prefix is the client id, or the instance id of a static member. */
+/**
+ * Generates an unguessable member ID, `<prefix>-<uuid>`. The prefix is the client ID, or the instance ID of a
+ * static member.
+ */
 export const newMemberId = (random: Random, prefix: string): string =>
   `${prefix.slice(0, MAX_PREFIX_LENGTH)}-${newUuid(random)}`;
 
-/** In the usual form: 8-4-4-4-12 hexadecimal digits. */
+/** Generates a version 4 UUID in the 8-4-4-4-12 hexadecimal form. */
 export function newUuid(random: Random): string {
   const bytes = random.bytes(16);
   bytes[6] = ((bytes[6] ?? 0) & 0x0f) | 0x40;

@@ -39,7 +39,7 @@ test('when members take all the memory there is for them, large ones are turned 
     GroupTranscript,
     GroupTranscript,
   ];
-  // Each is given an id first, and joins with it.
+  // The first join gets a member ID and the second one uses it.
   for (let i = 0; i < 2; i++) {
     await first.join('a', large);
     await second.join('b', large);
@@ -108,7 +108,7 @@ async function classicJoin(world: CoordinatorWorld, apiVersion: number, clientId
   );
 }
 
-/** Each makes one group, which takes 8 KB or more. */
+/** Each function creates one group that uses at least 8 KB. */
 const GREEDY: Record<string, (world: CoordinatorWorld, groupId: string) => Promise<{ errorCode: number }>> = {
   'ids that are given out': (world, groupId) => classicJoin(world, 4, LONG, { groupId }),
   'names of clients': (world, groupId) => classicJoin(world, 3, LONG, { groupId }),

@@ -1,16 +1,18 @@
-// What the members of groups take in memory, as estimates: a protocol of four bytes on the wire becomes an object with a name, a buffer and places in
-// two tables.
+// Estimates and limits the memory used by group members. Heap usage is much larger than wire size. For
+// example, a four-byte protocol becomes an object, a string, a buffer and two map entries.
 //
-// Members stay as long as they say, so all of them together have a limit. Beyond it whoever asks for more than an equal share is turned away, and ordinary
-// members still come in: what that adds grows with the logarithm of their number.
+// Clients choose their own session timeouts, so all members share one memory limit. Above the limit, a member
+// that needs more than a fair share is rejected. Ordinary members are still admitted, and the resulting
+// overshoot is logarithmic in their number.
 //
-// Must stay true: room is asked for what a decision would add, not for what its request has: a heartbeat of 100 bytes may be given 10,000 partitions.
+// Invariant: the limit is checked against what a decision adds, not against the request size. A 100-byte
+// heartbeat can be assigned 10,000 partitions.
 import type { ClassicGroup } from './classic-group.ts';
 import type { MemberProtocol } from './classic-member.ts';
 
 const MEMBER_BYTES = 1500;
 const PROTOCOL_BYTES = 400;
-/** An id that was given out to somebody who has not come back with it. */
+/** Estimated size of a member ID that was issued but not yet used. */
 const PENDING_MEMBER_BYTES = 300;
 
 export function protocolBytes(protocols: readonly MemberProtocol[]): number {
@@ -33,7 +35,7 @@ export function memberBytes(member: {
 
 const KNOWN_PENDING = new WeakMap<object, number>();
 
-/** Each begins with what its client calls itself. */
+/** Counts the length of each ID, because it starts with a client ID of arbitrary length. */
 function pendingBytes(memberIds: ReadonlySet<string>): number {
   if (memberIds.size === 0) return 0;
   let bytes = KNOWN_PENDING.get(memberIds);
@@ -45,7 +47,7 @@ function pendingBytes(memberIds: ReadonlySet<string>): number {
   return bytes;
 }
 
-/** Members, and what they take. */
+/** A member count and the memory that those members use. */
 export interface MemberMemory {
   readonly members: number;
   readonly bytes: number;
@@ -62,25 +64,31 @@ export function memoryOfClassic(group: ClassicGroup | undefined): MemberMemory {
   };
 }
 
-/** What a decision would add. */
+/** The memory that a decision would add. */
 export interface Growth {
   readonly bytes: number;
-  /** What a member would have then, which is to be its share at most: many small steps lead no further than one. */
+  /**
+   * Per-member usage after the change, which is compared with the fair share. Using the total prevents a
+   * member from exceeding its share in many small steps.
+   */
   readonly ofMember: number;
-  /** It lets somebody in. */
+  /** True if the decision adds a member. */
   readonly admits: boolean;
 }
 
 export const NO_GROWTH: Growth = { bytes: 0, ofMember: 0, admits: false };
 
-/** Of one group. */
+/** Computes the growth of one group. */
 export function growthOf(before: MemberMemory, after: MemberMemory): Growth {
   const bytes = after.bytes - before.bytes;
   const ofMember = Math.max(bytes, after.bytes / Math.max(1, after.members));
   return { bytes, ofMember, admits: after.members > before.members };
 }
 
-/** A flood of new members brings an equal share down to the least that a member takes. Those that were there must get through a rebalance all the same. */
+/**
+ * Existing members may use this multiple of the fair share. A flood of new members shrinks the share to the
+ * minimum member size, but existing members must still be able to rebalance.
+ */
 const SHARES_OF_KNOWN = 4;
 
 export function hasRoomFor(
@@ -95,7 +103,10 @@ export function hasRoomFor(
 const TEXT_BYTES = 60;
 const KNOWN_TEXTS = new WeakMap<object, number>();
 
-/** All that a member says of itself (a request, or what is kept of it): texts, and lists of texts or of objects with texts. It is not changed later. */
+/**
+ * Estimates the memory used by an object's strings, string arrays and arrays of objects with strings. The
+ * result is cached, so the object must not change afterwards.
+ */
 export function textBytes(said: object): number {
   let bytes = KNOWN_TEXTS.get(said);
   if (bytes === undefined) {

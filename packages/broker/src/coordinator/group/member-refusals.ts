@@ -1,4 +1,4 @@
-// What members of groups of the newer kinds are refused with, whichever kind it is: texts are Kafka's.
+// Errors shared by consumer, share and streams groups. Except for the memory limit, the messages are Kafka's.
 import { refused, type Refusal } from './consumer/consumer-answer.ts';
 
 export const NO_ROOM: Refusal = refused(
@@ -10,8 +10,8 @@ export const unknownMember = (groupId: string, memberId: string): Refusal =>
   refused('UNKNOWN_MEMBER_ID', `Member ${memberId} is not a member of group ${groupId}.`);
 
 /**
- * @param claimed the epoch that the member believes to be in
- * @param previousMemberEpoch of members of share groups, who are told that too
+ * @param receivedEpoch the epoch in the request
+ * @param previousMemberEpoch only for share groups, whose message includes it
  */
 export function fencedEpoch(
   kind: 'consumer' | 'share' | 'streams',

@@ -1,18 +1,19 @@
-// Stories that are the same for consumer groups and streams groups: members of both come, go, are missed, let go of what others are to have, and commit, likewise.
+// Scenarios shared by consumer groups and streams groups: joining, leaving, session expiry, revocation and
+// offset commits.
 import type { MemberTranscript, OffsetCoordinator } from './member-transcript.ts';
 
-/** Whoever can tell them. */
+/** The transcript methods that these scenarios need. */
 interface Teller extends Pick<MemberTranscript<OffsetCoordinator>, 'pass' | 'commit' | 'fetch'> {
   join(name: string): Promise<void>;
-  /** @param more the epoch that it believes to be in, if that is not the one it was told last */
+  /** @param overrides a member epoch to send instead of the last one received */
   beat(name: string, more?: { readonly memberEpoch: number }, how?: string): Promise<void>;
-  /** Likewise, without a word about what it has. */
+  /** Like `heartbeat`, but omits the owned partitions or tasks. */
   beatSilently(name: string, more?: { readonly memberEpoch: number }): Promise<void>;
   leave(name: string): Promise<void>;
   describe(): Promise<void>;
 }
 
-/** Of share groups, too. */
+/** Also used for share groups. */
 export async function silentMembers(
   t: Pick<Teller, 'join' | 'describe' | 'pass'> & { beat(name: string): Promise<void> },
 ): Promise<void> {

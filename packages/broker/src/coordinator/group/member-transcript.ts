@@ -1,9 +1,10 @@
-// What stories of groups of the newer kinds (consumer-transcript.ts, streams-transcript.ts) have in common: how lines are written down, time, and offsets.
+// The base class for transcripts of consumer, share and streams groups. It handles logging, time and offsets.
 //
-//   a commits 7                    what is sent, by whom
-//     committed: NONE              what is answered
+//   a commits 7                    a request
+//     committed: NONE              its response
 //
-// Members choose their ids: their names. The coordinator is whatever answers requests: the one under test, or a real Kafka, which must tell the same.
+// A member's name is also its member ID. The coordinator is either the one under test or Apache Kafka, and
+// both must produce the same transcript.
 import { errorName } from '@moldau/protocol/generated/errors.ts';
 import { newOffsetCommitRequest } from '@moldau/protocol/generated/offset-commit.ts';
 import { newOffsetFetchRequest } from '@moldau/protocol/generated/offset-fetch.ts';
@@ -13,14 +14,14 @@ import type { GroupCoordinator } from './group-coordinator.ts';
 
 export type OffsetCoordinator = Pick<GroupCoordinator, 'offsetCommit' | 'offsetFetch'>;
 
-/** The world in which the story happens. */
+/** The environment in which a scenario runs. */
 export interface MemberStage<Coordinator extends OffsetCoordinator> {
   readonly coordinator: Coordinator;
-  /** Lets everything happen that happens without time passing. */
+  /** Waits for all work that does not depend on the clock. */
   quiet(): Promise<void>;
   pass(ms: number): Promise<void>;
   readonly timeScale: number;
-  /** Of the topics `orders` and `payments`, 3 partitions each, as base64url. */
+  /** Returns the base64url ID of `orders` or `payments`. Both topics have 3 partitions. */
   topicIdOf(name: string): string;
 }
 
@@ -34,11 +35,11 @@ export abstract class MemberTranscript<Coordinator extends OffsetCoordinator> {
     this.groupId = groupId;
   }
 
-  /** The epoch that the member was told last. */
+  /** Returns the last epoch that the member received. */
   abstract epochOf(name: string): number | undefined;
 
   read(): string {
-    // Each run has groups of its own.
+    // Group IDs are unique per run, so normalize them.
     return this.#lines.splice(0).join('\n').replaceAll(this.groupId, 'g');
   }
 

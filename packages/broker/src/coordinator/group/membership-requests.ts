@@ -1,5 +1,5 @@
-// The requests of members, from the wire to a decision and back: JoinGroup, SyncGroup, Heartbeat, LeaveGroup. What the versions of the protocol
-// differ in is dealt with here; the decisions (join-group.ts, ...) do not know versions where they need not.
+// Handles JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Converts between wire versions and internal types,
+// and routes each request to the logic for its group type.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import { newHeartbeatResponse } from '@moldau/protocol/generated/heartbeat.ts';
@@ -38,22 +38,22 @@ import { refusalOfNewGroup } from './offset-commit.ts';
 import { syncGroup } from './sync-group.ts';
 import type { SyncRequest } from './sync-group.ts';
 
-/** Who sent a request. */
+/** The client that sent a request. */
 export interface ClientContext {
   readonly apiVersion: number;
   readonly clientId: string;
-  /** `/127.0.0.1` */
+  /** In Kafka's format, for example `/127.0.0.1`. */
   readonly clientHost: string;
 }
 
 /** From this version on the protocol name may be null. */
 const NULLABLE_PROTOCOL_NAME_VERSION = 7;
-/** From this version on a member has to say what it believes the group to agree on. */
+/** From this version on, SyncGroup must include the protocol type and name. */
 const SYNC_NAMES_PROTOCOL_VERSION = 5;
-/** From this version on several members can leave at once. */
+/** From this version on, one LeaveGroup request can remove several members. */
 const BATCHED_LEAVE_VERSION = 3;
 
-/** Request bytes are the network's; what stays in the state is copied. */
+/** The network layer reuses request buffers, so bytes that the state retains must be copied. */
 const copyOf = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes);
 
 export async function handleJoinGroup(
@@ -74,7 +74,7 @@ export async function handleJoinGroup(
     memberId,
     groupInstanceId: message.groupInstanceId,
     sessionTimeoutMs,
-    // Version 0 knows one timeout for both.
+    // Version 0 uses the session timeout as the rebalance timeout.
     rebalanceTimeoutMs: client.apiVersion === 0 ? sessionTimeoutMs : message.rebalanceTimeoutMs,
     protocolType: message.protocolType,
     protocols: message.protocols.map(({ name, metadata }) => ({ name, metadata: copyOf(metadata) })),
@@ -105,7 +105,7 @@ export function decideJoin(
     return answered(context, { error: 'INCONSISTENT_GROUP_PROTOCOL', memberId: '' } satisfies JoinAnswer);
   const existing = state.group(groupId);
   if (existing === undefined) {
-    // An id that this group never gave out, or of a group that is gone: the client begins anew.
+    // The member ID is invalid or belongs to a deleted group. The client must rejoin without it.
     if (request.memberId !== '')
       return answered(context, {
         error: 'UNKNOWN_MEMBER_ID',
@@ -117,7 +117,7 @@ export function decideJoin(
   }
   const group = existing ?? emptyGroup(groupId, context.nowMs);
   const transition = new GroupTransition(group, context, state.settings);
-  // A group of a newer kind that everyone has left goes on as a classic one.
+  // Convert an empty consumer or streams group to a classic group.
   if (members !== undefined) transition.records.push(...members.tombstones());
   joinGroup(transition, request, existing === undefined);
   return hasRoom(state, group, transition.group)
@@ -125,14 +125,16 @@ export function decideJoin(
     : answered(context, { error: 'GROUP_MAX_SIZE_REACHED', memberId: '' } satisfies JoinAnswer);
 }
 
-/** A protocol type stays when all members have left. One of this length is within what any group is taken for. */
+/**
+ * An empty group retains its protocol type. The fixed size estimate per group covers this many characters.
+ */
 const USUAL_PROTOCOL_TYPE = 100;
 
 function hasRoom(state: GroupState, before: ClassicGroup, after: ClassicGroup): boolean {
   const length = after.protocolType === before.protocolType ? 0 : (after.protocolType?.length ?? 0);
   if (length > USUAL_PROTOCOL_TYPE && length > state.room) return false;
   const growth = growthOf(memoryOfClassic(before), memoryOfClassic(after));
-  // Who comes back with the id that he was given is new still.
+  // A pending member ID that becomes a member counts as a new member.
   return state.hasRoomFor({ ...growth, admits: growth.admits || after.members.size > before.members.size });
 }
 
@@ -223,7 +225,7 @@ export async function handleHeartbeat(
     );
   } catch (error) {
     const name = unanswered(error);
-    // While groups are being read sessions have not begun yet: the member loses nothing.
+    // Sessions start only after loading, so it is safe to report success.
     return response(name === 'COORDINATOR_LOAD_IN_PROGRESS' ? 'NONE' : name);
   }
 }

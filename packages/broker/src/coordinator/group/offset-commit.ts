@@ -1,5 +1,7 @@
-// OffsetCommit: where a group, or a consumer that only keeps its offsets here, has come to. A member may commit in its own generation; without any
-// (generation -1, an administrator or a consumer that assigns partitions to itself) only while the group is empty.
+// The decisions that commit, fetch and delete a group's offsets.
+//
+// A member may commit only in its current generation. A commit with generation -1, from an administrator or a
+// consumer with manual assignment, is allowed only while the group is empty.
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { CoordinatorRecord, TransactionalProducer } from '../coordinator-log.ts';
 import type { DecisionContext } from '../coordinator-shard.ts';
@@ -19,9 +21,9 @@ export interface CommitRequest {
   readonly memberId: string;
   readonly groupInstanceId: string | null;
   readonly generationId: number;
-  /** How long to keep the offsets, as clients before v5 may ask for; -1: as long as the broker does. */
+  /** The retention that clients before v5 may request. -1 means that the broker's retention applies. */
   readonly retentionTimeMs: number;
-  /** Partitions that exist. */
+  /** Only partitions that exist. */
   readonly partitions: readonly CommitPartition[];
 }
 
@@ -34,10 +36,10 @@ export interface CommitPartition {
   readonly metadata: string | null;
 }
 
-/** An error of each partition, in the order of the request. */
+/** One error per partition, in request order. */
 export type CommitAnswer = readonly ErrorName[];
 
-/** From this version on a group that does not exist has an error of its own. */
+/** From this version on, an unknown group returns GROUP_ID_NOT_FOUND. */
 const GROUP_ID_NOT_FOUND_VERSION = 9;
 
 export function commitOffsets(
@@ -79,7 +81,7 @@ export function commitOffsets(
   };
 }
 
-/** The records of a commit, and what is answered of each partition. */
+/** Builds the records of a commit and the result for each partition. */
 export function storedOffsets(
   state: GroupState,
   context: DecisionContext,
@@ -98,11 +100,12 @@ export function storedOffsets(
       return 'OFFSET_METADATA_TOO_LARGE';
     const offset = committedOffset(partition, retentionTimeMs, context.nowMs);
     const committed = state.offsets.get(groupId, topic, index);
-    // What a transaction commits lies beside what is committed, and beside what others have pending.
+    // A transactional commit replaces only the same producer's pending offset. It is stored in addition to
+    // the others.
     const replaced =
       producer === undefined ? committed : state.pending.get(producer.producerId, groupId, topic, index);
     const more = offsetBytes(offset) - offsetBytes(replaced);
-    // Who is known goes on, however full it is: in one transaction at a time.
+    // An existing offset can be updated even at the memory limit, but by only one transaction at a time.
     const isKnown = (): boolean =>
       offsetBytes(offset) <= offsetBytes(committed) && !state.pending.has(groupId, topic, index);
     if (more > 0 && more > room && !isKnown()) return 'POLICY_VIOLATION';
@@ -119,7 +122,7 @@ function refusalWithoutGroup(state: GroupState, request: CommitRequest): ErrorNa
   return refusalOfNewGroup(state);
 }
 
-/** Offsets of a group that there is not make one. */
+/** Checks the limits on creating a group. A commit to an unknown group creates it. */
 export const refusalOfNewGroup = (state: GroupState): ErrorName =>
   state.groupCount >= state.settings.maxGroupsPerPartition || state.room <= 0 ? 'POLICY_VIOLATION' : 'NONE';
 
@@ -130,11 +133,11 @@ function refusal(group: ClassicGroup, request: CommitRequest): ErrorName {
   const member = findMember(group, memberId, groupInstanceId);
   if (typeof member === 'string') return member;
   if (generationId !== group.generationId) return 'ILLEGAL_GENERATION';
-  // It knows the generation, so it has been told of it: it is about to fetch its assignment and commits too early.
+  // The member has joined the new generation but is committing before it has received its assignment.
   return group.state === 'CompletingRebalance' ? 'REBALANCE_IN_PROGRESS' : 'NONE';
 }
 
-/** A commit shows that the member lives, as a heartbeat does. */
+/** A commit extends the member's session, like a heartbeat. */
 function keptAlive(group: ClassicGroup, memberId: string): SessionStart[] {
   const member = group.members.get(memberId);
   return member === undefined ? [] : [{ memberId, timeoutMs: member.sessionTimeoutMs }];

@@ -1,4 +1,5 @@
-// Offsets that are deleted on purpose: OffsetDelete for those of topics that nobody in the group subscribes to, and all of a topic when it is deleted.
+// Offset deletion. OffsetDelete removes the offsets of topics that the group does not subscribe to. Deleting
+// a topic removes its offsets from all groups.
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { CoordinatorRecord } from '../coordinator-log.ts';
 import type { DecisionContext } from '../coordinator-shard.ts';
@@ -13,7 +14,7 @@ export interface DeleteTopic {
   readonly partitions: readonly number[];
 }
 
-/** An error of the whole request, or one of each topic. */
+/** One error for the whole request, or one per topic. */
 export type OffsetDeleteAnswer = ErrorName | readonly ErrorName[];
 
 export function deleteOffsets(
@@ -50,7 +51,10 @@ export interface DeletedTopic {
   readonly id: string;
 }
 
-/** The topics are gone, and the offsets of every group in them. What was committed for another topic of the name stays. */
+/**
+ * Deletes every group's offsets for the deleted topics. Offsets of a new topic with the same name are
+ * retained.
+ */
 export function deleteTopicOffsets(
   state: GroupState,
   context: DecisionContext,

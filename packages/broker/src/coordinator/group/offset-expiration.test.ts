@@ -13,7 +13,7 @@ import { PackedNames } from './packed-names.ts';
 const RETENTION_MS = DEFAULT_GROUP_SETTINGS.offsetsRetentionMs;
 const COMMITTED = 1_000;
 
-/** What expires `afterMs` after a commit to `orders` and `payments`, in a group that is otherwise as given. */
+/** Commits to `orders` and `payments` in the given group, and returns what has expired `afterMs` later. */
 function expiring(afterMs: number, group: Partial<ClassicGroup>, expireTimestampMs = -1): string[] {
   const state = new GroupState(DEFAULT_GROUP_SETTINGS, new UndoLog());
   const offset = {

@@ -1,13 +1,15 @@
-// Committed offsets go when nobody has needed them for `offsets.retention.minutes`. From when on that is counted (KIP-211):
+// Expires committed offsets that have been unused for `offsets.retention.minutes` (KIP-211). The start of the
+// retention period depends on the group:
 //
-//   group without members             since it became empty
-//   never had members                 since the commit
-//   consumers, Stable                 since the commit, for topics that none of them subscribes to any more
-//   groups of the newer kinds         since the commit, for topics that no member subscribes to
-//   otherwise                         not at all
+//   classic, Empty                    when the group became empty
+//   classic, never had members        the commit time
+//   classic, Stable, of consumers     the commit time, for unsubscribed topics only
+//   consumer or streams group         the commit time, for unsubscribed topics only
+//   any other                         offsets do not expire
 //
-// An offset stays while a transaction has another one of its partition pending, and a group while a transaction has any of it.
-// An offset that was committed with an expiry of its own (clients before 2.1) goes at that time. A group without members goes with its last offset.
+// An offset does not expire while a transaction has a pending offset for its partition. An offset with an
+// explicit expiry (clients before 2.1) expires at that time. An empty group is deleted with its last offset,
+// unless it has pending offsets.
 import type { CoordinatorRecord } from '../coordinator-log.ts';
 import type { ClassicGroup } from './classic-group.ts';
 import type { CommittedOffset, CommittedOffsets } from './committed-offsets.ts';
@@ -25,7 +27,9 @@ export interface ExpirableOffsets {
   offsetGroups(): Iterable<OffsetGroup>;
 }
 
-/** Tombstones of all that has expired by `nowMs`; they do not depend on each other. */
+/**
+ * Returns tombstones for the offsets and groups that have expired by `nowMs`. The tombstones are independent.
+ */
 export function expireOffsets(state: ExpirableOffsets, nowMs: number): CoordinatorRecord[] {
   const records: CoordinatorRecord[] = [];
   for (const group of state.groups()) {
@@ -53,7 +57,7 @@ function expireGroup(
   return expireOffsetsOf(state, group.groupId, expires, records);
 }
 
-/** Returns whether the group has none left. */
+/** Adds tombstones for the group's expired offsets. Returns true if the group has no offsets left. */
 function expireOffsetsOf(
   state: ExpirableOffsets,
   groupId: string,

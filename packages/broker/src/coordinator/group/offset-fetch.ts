@@ -1,13 +1,14 @@
-// OffsetFetch: the offsets that a group has committed, of the partitions asked for or of all. A group that does not exist has none.
+// OffsetFetch returns a group's committed offsets. An unknown group has none.
 //
-// A member that takes a partition over asks for stable offsets (KIP-447): while a transaction has an offset of the partition pending there is none, or
-// the member would begin behind what the transaction is about to commit and do its work once more.
+// A member that is newly assigned a partition requests stable offsets (KIP-447). No offset is returned while
+// a transaction has one pending. Otherwise the member would reprocess records that the transaction is about
+// to commit.
 import type { CommittedOffset } from './committed-offsets.ts';
 import type { GroupState } from './group-state.ts';
 
 export interface FetchTopic {
   readonly topic: string;
-  /** The id that the topic has now, if it exists; an offset of a topic that had the name before does not count. */
+  /** The topic's current ID, if it exists. Offsets of a deleted topic with the same name are ignored. */
   readonly topicId: string | undefined;
   readonly partitions: readonly number[];
 }
@@ -17,12 +18,12 @@ export interface FetchedTopic {
   readonly partitions: readonly {
     readonly partition: number;
     readonly offset: CommittedOffset | undefined;
-    /** A stable offset was asked for, and an open transaction may be about to change it. */
+    /** True if a stable offset was requested and an open transaction has one pending. */
     readonly isUnstable: boolean;
   }[];
 }
 
-/** The offsets of these partitions, in their order. */
+/** Returns the offsets of the given partitions, in request order. */
 export const fetchOffsets = (
   state: GroupState,
   groupId: string,
@@ -38,7 +39,7 @@ export const fetchOffsets = (
     })),
   }));
 
-/** All offsets of the group. `topicIdOf` tells the id that a topic has now. */
+/** Returns all offsets of the group. `getTopicId` returns a topic's current ID. */
 export function fetchAllOffsets(
   state: GroupState,
   groupId: string,

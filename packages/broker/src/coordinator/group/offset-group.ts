@@ -1,5 +1,7 @@
-// Groups of the newer kinds as their committed offsets see them: consumer groups (KIP-848) and streams groups (KIP-1071). A commit in an older epoch counts
-// as long as the partition has been the member's since: it may not have heard of the new epoch yet.
+// A common view of consumer groups (KIP-848) and streams groups (KIP-1071) for offset management.
+//
+// A commit with an older member epoch is valid if the member has owned the partition since that epoch. The
+// member may not have received the new epoch yet.
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { CoordinatorRecord } from '../coordinator-log.ts';
 import { consumerGroupTombstones } from './consumer/consumer-deletion.ts';
@@ -16,9 +18,11 @@ interface Partition {
 
 interface CommittingMember {
   readonly memberEpoch: number;
-  /** It speaks the classic protocol. */
+  /** True if the member uses the classic protocol. */
   readonly isClassic: boolean;
-  /** Since which epoch the partition is its own, if it is. */
+  /**
+   * Returns the epoch at which the partition was assigned to the member, or undefined if it does not own it.
+   */
   ownsSince(partition: Partition): number | undefined;
 }
 
@@ -28,7 +32,7 @@ export interface OffsetGroup {
   /** Whether any member reads the topic. */
   isSubscribedTo(topic: string): boolean;
   member(memberId: string): CommittingMember | undefined;
-  /** Deletes the group, but not its offsets. */
+  /** Returns the tombstones that delete the group but not its offsets. */
   tombstones(): CoordinatorRecord[];
 }
 
@@ -73,15 +77,15 @@ export const offsetsOfStreams = (group: StreamsGroup): OffsetGroup => ({
 export interface MemberCommit {
   readonly memberId: string;
   readonly groupInstanceId: string | null;
-  /** Its epoch, or its generation if it speaks the classic protocol. */
+  /** The member epoch, or the generation for a classic member. */
   readonly generationId: number;
   readonly partitions: readonly Partition[];
 }
 
-/** From this version on OffsetCommit knows member epochs. */
+/** From this version on, OffsetCommit supports member epochs. */
 const MEMBER_EPOCH_VERSION = 9;
 
-/** @param apiVersion of OffsetCommit; undefined for a commit in a transaction */
+/** @param apiVersion the OffsetCommit version, or undefined for a transactional commit */
 export function refusalOfCommit(
   group: OffsetGroup,
   { memberId, groupInstanceId, generationId, partitions }: MemberCommit,
@@ -102,7 +106,9 @@ export function refusalOfCommit(
   return partitions.every(isItsSince) ? 'NONE' : stale;
 }
 
-/** @param memberId null and `memberEpoch` -1: somebody who is no member */
+/**
+ * A null `memberId` with `memberEpoch` -1 identifies a client that is not a member, such as an admin client.
+ */
 export function refusalOfFetch(group: OffsetGroup, memberId: string | null, memberEpoch: number): ErrorName {
   if (memberId === null && memberEpoch < 0) return 'NONE';
   const member = group.member(memberId ?? '');

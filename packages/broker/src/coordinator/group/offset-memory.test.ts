@@ -1,4 +1,4 @@
-// The least that is asked for here is what was measured on the heap.
+// The lower bounds in these tests were measured on the heap.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { UndoLog } from '../undo-log.ts';

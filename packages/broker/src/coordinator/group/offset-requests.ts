@@ -1,5 +1,5 @@
-// The requests about offsets, from the wire to a decision and back: OffsetCommit, OffsetFetch, OffsetDelete. Topics are named by name or, in newer
-// versions, by id; here they become names that exist.
+// Handles OffsetCommit, OffsetFetch and OffsetDelete. Converts between wire versions and internal types, and
+// resolves topic IDs to names.
 import { ErrorCode, type ErrorName } from '@moldau/protocol/generated/errors.ts';
 import { newOffsetCommitResponse } from '@moldau/protocol/generated/offset-commit.ts';
 import type {
@@ -41,15 +41,15 @@ import type { OffsetDeleteAnswer } from './offset-delete.ts';
 import { fetchAllOffsets, fetchOffsets } from './offset-fetch.ts';
 import type { FetchedTopic, FetchTopic } from './offset-fetch.ts';
 
-/** From these versions on topics are named by id. */
+/** From these versions on, requests identify topics by ID. */
 const COMMIT_BY_ID_VERSION = 10;
 const FETCH_BY_ID_VERSION = 10;
-/** From this version on OffsetFetch asks for several groups. */
+/** From this version on, OffsetFetch can query several groups. */
 const FETCH_GROUPS_VERSION = 8;
-/** From this version on OffsetFetch has an error besides those of partitions. */
+/** From this version on, OffsetFetch has a top-level error code. */
 const FETCH_ERROR_VERSION = 2;
 
-/** A topic of a request: its name if it is known by that, or why not. */
+/** Returns the name of a requested topic, or undefined if its ID is unknown. */
 function nameOf(
   catalog: TopicCatalog,
   topic: { readonly name: string; readonly topicId: Uint8Array },
@@ -138,7 +138,7 @@ export async function handleOffsetFetch(
 }
 
 interface FetchOptions {
-  /** Topics are named by id. */
+  /** True if the request identifies topics by ID. */
   readonly byId: boolean;
   readonly requireStable: boolean;
 }
@@ -170,7 +170,7 @@ async function fetchGroup(
     return newOffsetFetchResponseGroup({ groupId, topics: answers });
   } catch (error) {
     const name = unanswered(error);
-    // Consumers before 3.9 do not know what to do about COORDINATOR_NOT_AVAILABLE here.
+    // Consumers before 3.9 cannot handle COORDINATOR_NOT_AVAILABLE in this response.
     return newOffsetFetchResponseGroup({
       groupId,
       errorCode: ErrorCode[name === 'COORDINATOR_NOT_AVAILABLE' ? 'NOT_COORDINATOR' : name],
@@ -178,7 +178,10 @@ async function fetchGroup(
   }
 }
 
-/** Why a member may not fetch; only those of groups of the newer kinds are asked who they are. */
+/**
+ * Returns the error if the member may not fetch offsets. Only consumer and streams groups validate the
+ * member.
+ */
 function refusalOf(state: GroupState, request: OffsetFetchRequestGroup): ErrorName | undefined {
   const group = state.offsetGroup(request.groupId);
   if (group === undefined) return undefined;
@@ -207,7 +210,7 @@ async function fetchWholeGroup(
       topic,
     );
   });
-  // A topic that is gone has no id to name it by.
+  // A deleted topic has no ID, so it cannot be listed.
   return newOffsetFetchResponseGroup({
     groupId,
     topics: byId ? topics.filter(({ topicId }) => !isZeroUuid(topicId)) : topics,
@@ -246,7 +249,7 @@ const unknownTopicId = (topic: OffsetFetchRequestTopics): OffsetFetchResponseTop
   })),
 });
 
-/** The offset of a partition; -1 when none is committed. */
+/** Builds a partition's response. The offset is -1 if none is committed. */
 function partitionOffset(
   partitionIndex: number,
   offset: CommittedOffset | undefined,

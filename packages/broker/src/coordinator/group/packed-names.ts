@@ -1,10 +1,13 @@
-// A set of names that takes about as much memory as the names did on the wire. In a Set each takes 60 bytes more, which for short ones is twelve times as
-// much; and nobody can be asked for room when what a classic group subscribes to is worked out by a timer, or at a start.
+// A compact set of names that uses about as much memory as the names did on the wire.
 //
-//   #text   ordersparcelspayments     in order
+// A Set adds 60 bytes per entry, which is twelve times the size of a short name. That matters because a
+// classic group's subscribed topics are also computed by timers and during loading, where there is no request
+// to reject at the memory limit.
+//
+//   #text   ordersparcelspayments     sorted
 //   #ends         6      13      21
 
-/** Its place in `#ends`. */
+/** Size of one entry of `#ends`. */
 const NAME_BYTES = 8;
 
 export class PackedNames {
@@ -18,7 +21,7 @@ export class PackedNames {
     this.#ends = inOrder.map(({ length }) => (end += length));
   }
 
-  /** What it takes in memory, as an estimate. */
+  /** Estimated memory usage. */
   get bytes(): number {
     return this.#text.length + this.#ends.length * NAME_BYTES;
   }

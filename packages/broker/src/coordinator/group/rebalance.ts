@@ -1,9 +1,8 @@
-// How a group comes from one generation to the next: the join phase, its end, and what cuts it short. Shared by everything that changes who is a
-// member. All functions move a GroupTransition forward.
+// The rebalance state machine of a classic group. Every function updates a ClassicGroupTransition.
 //
-//   prepareRebalance     a member came, left, or changed: everyone is to join again
-//   completeJoin         the join phase ends: whoever has not joined is out, the others are told the new generation
-//   expireDeadlines      time has passed: sessions, the join phase, the wait for SyncGroup requests
+//   prepareRebalance   starts the join phase after a member joins, leaves or changes
+//   completeJoin       ends the join phase, removes missing members and announces the new generation
+//   expireDeadlines    handles session, join and sync timeouts
 import assert from 'node:assert/strict';
 import {
   NO_ASSIGNMENT,
@@ -18,20 +17,20 @@ import { subscribedTopics } from './consumer-subscription.ts';
 import type { JoinAnswer, JoinedMember } from './group-answer.ts';
 import type { GroupTransition } from './group-transition.ts';
 
-/** Starts a rebalance if the group is not in one; otherwise looks whether the one under way is over. */
+/** Starts a rebalance. If one is already in progress, completes its join phase if possible. */
 export function rebalanceOrCompleteJoin(transition: GroupTransition): void {
   if (transition.group.state === 'PreparingRebalance') maybeCompleteJoin(transition);
   else prepareRebalance(transition);
 }
 
-/** Ends the join phase as soon as everyone is there. The first one of an empty group lasts as long as its delay says. */
+/** Ends the join phase once all members have joined. An initial rebalance always waits for its delay. */
 export function maybeCompleteJoin(transition: GroupTransition): void {
   const { group } = transition;
   if (group.state === 'PreparingRebalance' && !group.initialRebalance && allMembersJoined(group))
     completeJoin(transition);
 }
 
-/** Begins a join phase. */
+/** Starts the join phase. */
 export function prepareRebalance(transition: GroupTransition): void {
   const { context, settings } = transition;
   const from = transition.group.state;
@@ -53,13 +52,13 @@ export function prepareRebalance(transition: GroupTransition): void {
   else awaitJoins(transition);
 }
 
-/** Waits for the members to join. */
+/** Sets the deadline of the join phase. */
 export function awaitJoins(transition: GroupTransition): void {
   const atMs = transition.context.monotonicMs + rebalanceTimeoutMs(transition.group);
   transition.update({ joinDeadline: { kind: 'rebalance', atMs } });
 }
 
-/** The assignment that members wait for will not come: they are to join again. */
+/** Fails all pending SyncGroup requests, so that the members rejoin. */
 function refuseSyncs(transition: GroupTransition): void {
   transition.mapMembers((member) => {
     if (transition.replyToSync(member, { error: 'REBALANCE_IN_PROGRESS' }))
@@ -69,8 +68,9 @@ function refuseSyncs(transition: GroupTransition): void {
 }
 
 /**
- * Ends the join phase. Dynamic members that have not joined are removed; static ones stay until their session ends. Without members the group
- * is Empty and stored so; otherwise the members are told, and the leader's SyncGroup is waited for.
+ * Ends the join phase. Removes dynamic members that have not rejoined. Static members remain until their
+ * sessions expire. If no members remain, the group is stored as Empty. Otherwise it responds to the pending
+ * joins and waits for the leader's SyncGroup.
  */
 export function completeJoin(transition: GroupTransition): void {
   transition.update({ joinDeadline: undefined });
@@ -79,7 +79,7 @@ export function completeJoin(transition: GroupTransition): void {
   );
   if (missing.length > 0) transition.remove(new Set(missing.map(({ memberId }) => memberId)));
   if (!electJoinedLeader(transition) && transition.group.members.size > 0) {
-    // Only static members, and none of them has joined: wait for one, or for the end of their sessions.
+    // Only static members remain and none has rejoined. Wait until one does or their sessions expire.
     awaitJoins(transition);
     return;
   }
@@ -104,7 +104,7 @@ export function completeJoin(transition: GroupTransition): void {
   announceGeneration(transition);
 }
 
-/** Makes sure that the leader is one of those who have joined; false if nobody has. */
+/** Ensures that the leader is a member that has rejoined. Returns false if no member has. */
 function electJoinedLeader(transition: GroupTransition): boolean {
   const { leaderId, members } = transition.group;
   if (leaderId === null) return false;
@@ -127,7 +127,7 @@ function announceGeneration(transition: GroupTransition): void {
   transition.update({ syncDeadlineMs: transition.context.monotonicMs + rebalanceTimeoutMs(group) });
 }
 
-/** What a member is told of the current generation; the leader also who takes part. */
+/** Builds a member's JoinGroup result for the current generation. Only the leader gets the member list. */
 export function generationAnswer(group: ClassicGroup, member: ClassicMember): JoinAnswer {
   return {
     memberId: member.memberId,
@@ -146,7 +146,7 @@ export const joinedMembers = (group: ClassicGroup): JoinedMember[] =>
     metadata: memberMetadata(member, group.protocolName),
   }));
 
-/** Takes members out and rebalances those that are left, if the group needs it. */
+/** Removes members and rebalances the remaining ones if necessary. */
 export function removeAndRebalance(transition: GroupTransition, memberIds: ReadonlySet<string>): void {
   const removesMembers = [...memberIds].some((memberId) => transition.group.members.has(memberId));
   transition.remove(memberIds);
@@ -156,8 +156,9 @@ export function removeAndRebalance(transition: GroupTransition, memberIds: Reado
 }
 
 /**
- * What time has brought about, now at `context.monotonicMs`.
- * @param endedSessions members and pending ids whose session has ended; a member that waits for its group is alive, unless it is new
+ * Handles all deadlines up to `context.monotonicMs`.
+ * @param expiredSessions member IDs, joined or pending, whose sessions have expired. A member with a pending
+ *   request is not removed, unless it is new.
  */
 export function expireDeadlines(transition: GroupTransition, endedSessions: Iterable<string>): void {
   const { members, pendingJoin, state } = transition.group;
@@ -167,7 +168,8 @@ export function expireDeadlines(transition: GroupTransition, endedSessions: Iter
   });
   if (gone.length > 0) {
     transition.remove(new Set(gone));
-    // Unlike a leave, a death ends an initial join phase early once all that are left have joined, as in Kafka.
+    // As in Kafka, a session expiry (unlike a leave) ends the initial join phase if all remaining members
+    // have joined.
     if (state === 'PreparingRebalance') {
       if (allMembersJoined(transition.group)) completeJoin(transition);
     } else if (state !== 'Empty' && transition.group.members !== members) prepareRebalance(transition);

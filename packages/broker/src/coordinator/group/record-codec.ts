@@ -1,9 +1,10 @@
-// How keys and values of records in `__consumer_offsets` begin: with a type or a version of two bytes, then the message.
+// Encodes and decodes coordinator record keys and values. Each starts with an int16 type or version, followed
+// by the message.
 import type { Codec } from '@moldau/protocol/codec.ts';
 import { Reader } from '@moldau/protocol/reader.ts';
 import { Writer } from '@moldau/protocol/writer.ts';
 
-/** Keys, and offsets, fit; groups grow. */
+/** Large enough for keys and offset values. The buffer grows for group values. */
 const INITIAL_BYTES = 128;
 
 export function encode<Message>(

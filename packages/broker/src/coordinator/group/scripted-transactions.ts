@@ -1,5 +1,5 @@
-// Transactions of a story, with as little of a transaction coordinator as groups can notice: it gives out producers, knows which partitions their
-// transactions have, and orders the markers.
+// A minimal fake transaction coordinator for group scenarios. It issues producer IDs, tracks each
+// transaction's partitions and writes the markers.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { TransactionMarker } from '../../partition/transaction-marker.ts';
 import type { TransactionalProducer } from '../coordinator-log.ts';
@@ -7,7 +7,7 @@ import type { PartitionVerifier, TransactionPartition } from '../transaction/par
 
 interface Transaction {
   readonly producer: TransactionalProducer;
-  /** Partitions of `__consumer_offsets` that it has. */
+  /** The partitions of `__consumer_offsets` in the transaction. */
   readonly partitions: Set<number>;
 }
 
@@ -18,7 +18,7 @@ export class ScriptedTransactions implements PartitionVerifier {
   readonly #open = new Map<string, Transaction>();
   readonly #partitionFor: (groupId: string) => number;
   readonly #complete: (partition: number, marker: TransactionMarker) => Promise<ErrorCode>;
-  /** What was asked, in order. */
+  /** The mode of each verification request, in order. */
   readonly asked: string[] = [];
 
   constructor(
@@ -29,7 +29,7 @@ export class ScriptedTransactions implements PartitionVerifier {
     this.#complete = complete;
   }
 
-  /** InitProducerId: a producer for the transactional id. */
+  /** InitProducerId. */
   async init(transactionalId: string): Promise<TransactionalProducer> {
     const before = this.#open.get(transactionalId);
     if (before !== undefined && before.partitions.size > 0) await this.end(transactionalId, false);
@@ -47,7 +47,7 @@ export class ScriptedTransactions implements PartitionVerifier {
     this.#open.get(transactionalId)?.partitions.add(this.#partitionFor(groupId));
   }
 
-  /** EndTxn of a client before KIP-890: the epoch stays. */
+  /** EndTxn as before KIP-890, without an epoch bump. */
   async end(transactionalId: string, committed: boolean): Promise<void> {
     const { producer, partitions } = this.#open.get(transactionalId) ?? { partitions: new Set<number>() };
     if (producer === undefined) return;

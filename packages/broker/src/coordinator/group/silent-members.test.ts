@@ -1,4 +1,5 @@
-// Members fall silent, and what is to be stored of that is too much for one batch: nobody stays for ever, and no group holds up another.
+// Tests session expiry when its records exceed one batch. Every expired member must be removed eventually,
+// and one group must not block another.
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 import { test } from 'node:test';
@@ -69,7 +70,7 @@ test('the others come right behind the end of a silent member, and not a whole i
     told.push(heard.heartbeatIntervalMs);
     clock.advance(14_000);
   }
-  // Who joins has a next step soon; the last one is told 3 s before the end.
+  // Skip the first interval, which is short after a join. The last heartbeat is 3 s before the expiry.
   const [, second, third, last = 0] = told;
   assert.deepEqual([second, third], [5_000, 5_000]);
   assert.ok(last >= 3_500 && last < 4_000, String(last));

@@ -1,15 +1,15 @@
-// A static member (KIP-345) comes back without its member id: a restarted process that claims the instance id it had before. It takes over the
-// place, assignment included, under a new member id; whoever still uses the old one is fenced.
+// Static membership (KIP-345). A restarted client joins with its instance ID but no member ID. It replaces
+// the old member under a new member ID and inherits its assignment. The old member ID is fenced.
 import { isLeader, selectProtocol } from './classic-group.ts';
 import type { ClassicMember } from './classic-group.ts';
 import type { GroupTransition } from './group-transition.ts';
 import type { JoinRequest } from './join-group.ts';
 import { joinedMembers, maybeCompleteJoin, prepareRebalance } from './rebalance.ts';
 
-/** From this version on a leader can be told to keep the assignment (KIP-814). */
+/** From this version on, the response can instruct the leader to skip the assignment (KIP-814). */
 const SKIP_ASSIGNMENT_VERSION = 9;
 
-/** Puts the client, as `memberId`, in the place of `holder`. */
+/** Replaces `holder` with the joining client, under `memberId`. */
 export function replaceStaticMember(
   transition: GroupTransition,
   request: JoinRequest,
@@ -25,7 +25,7 @@ export function replaceStaticMember(
       else prepareRebalance(transition);
       return;
     case 'CompletingRebalance':
-      // The leader has been told the old id and would assign to it: all have to join again.
+      // The leader received the old member ID and would assign partitions to it, so the group must rebalance.
       prepareRebalance(transition);
       return;
     case 'PreparingRebalance':
@@ -54,7 +54,7 @@ function takePlace(
     awaitingSync: undefined,
   });
   const pendingSync = new Set(group.pendingSync);
-  // As in Kafka, the newcomer is not waited for: it may go on with the generation without a SyncGroup.
+  // As in Kafka, the new member may continue in this generation without sending SyncGroup.
   pendingSync.delete(holder.memberId);
   transition.update({
     members,
@@ -64,7 +64,10 @@ function takePlace(
   transition.startSession(memberId, holder.sessionTimeoutMs);
 }
 
-/** Nothing changes for the others: the group is stored under the new id and the newcomer goes on in the same generation. */
+/**
+ * Completes the replacement without a rebalance. Stores the new member ID and responds with the current
+ * generation.
+ */
 function keepGeneration(
   transition: GroupTransition,
   request: JoinRequest,
@@ -83,7 +86,8 @@ function keepGeneration(
     generationId: group.generationId,
     protocolType: group.protocolType,
     protocolName: group.protocolName,
-    // An older client that found itself the leader would compute an assignment that nobody waits for; it is told the id that is gone.
+    // An older client would compute a needless assignment if it saw itself as leader, so it gets the old
+    // leader ID.
     leader: (knowsToSkip ? group.leaderId : leaderBefore) ?? '',
     skipAssignment: leads,
     members: leads ? joinedMembers(group) : [],

@@ -1,5 +1,7 @@
-// SyncGroup: the leader hands in what each member is assigned, everyone else fetches theirs. The leader's makes the group Stable: from then on the
-// generation is stored, and the assignments are answered once it is durable.
+// Handles SyncGroup, Heartbeat and LeaveGroup for classic groups.
+//
+// The leader's SyncGroup supplies all assignments and makes the group Stable. The generation is then stored,
+// and the members receive their assignments once the record is durable.
 import type { ClassicGroup } from './classic-group.ts';
 import { findMember, isLeader, NO_ASSIGNMENT } from './classic-group.ts';
 import type { SyncAnswer } from './group-answer.ts';
@@ -10,7 +12,7 @@ export interface SyncRequest {
   readonly memberId: string;
   readonly groupInstanceId: string | null;
   readonly generationId: number;
-  /** What the client believes the group to agree on; null before v5. */
+  /** The protocol type and name that the client expects. Null before v5. */
   readonly protocolType: string | null;
   readonly protocolName: string | null;
   readonly assignments: readonly { readonly memberId: string; readonly assignment: Uint8Array }[];
@@ -55,12 +57,15 @@ function removePendingSync(transition: GroupTransition, memberId: string): void 
 function awaitSync(transition: GroupTransition, memberId: string): void {
   const member = transition.group.members.get(memberId);
   if (member === undefined) return;
-  // One that it sent before is over: the connection is most likely gone.
+  // Fail any earlier SyncGroup of this member. Its connection is probably closed.
   transition.replyToSync(member, { error: 'REBALANCE_IN_PROGRESS' });
   transition.updateMember(member, { awaitingSync: transition.context.reply });
 }
 
-/** Gives every member what the leader assigned to it, or nothing, and tells those that wait. */
+/**
+ * Applies the leader's assignments and responds to pending SyncGroup requests. Omitted members get an empty
+ * assignment.
+ */
 function assign(transition: GroupTransition, request: SyncRequest): void {
   const assignments = new Map(request.assignments.map(({ memberId, assignment }) => [memberId, assignment]));
   transition.mapMembers((member) => ({

@@ -1,11 +1,11 @@
-// What the group coordinator knows of topics, out of the metadata.
 import type { MetadataImage, TopicImage } from '../../image/image.ts';
 import type { TopicCatalog } from './commit-partitions.ts';
 import { topicHash } from './consumer/topic-hash.ts';
 
+/** Implements TopicCatalog on top of the metadata image. */
 export class TopicsOfImage implements TopicCatalog {
   readonly #image: () => MetadataImage;
-  /** A topic of the image is another object when anything of it has changed. */
+  /** Keyed by identity, because any change to a topic creates a new TopicImage. */
   #hashes = new WeakMap<TopicImage, bigint>();
   #brokers: MetadataImage['brokers'] | undefined;
   #topics: MetadataImage['topics'] | undefined;
@@ -13,7 +13,7 @@ export class TopicsOfImage implements TopicCatalog {
   #names: MetadataImage['topicNamesById'] | undefined;
   #namesVersion = 0;
 
-  /** @param image the one of now */
+  /** @param image returns the current metadata image */
   constructor(image: () => MetadataImage) {
     this.#image = image;
   }
@@ -65,7 +65,7 @@ export class TopicsOfImage implements TopicCatalog {
   #notice(): void {
     const { topics, brokers } = this.#image();
     if (topics === this.#topics && brokers === this.#brokers) return;
-    // Their racks are part of every hash.
+    // Broker racks are part of every topic hash.
     if (brokers !== this.#brokers) this.#hashes = new WeakMap();
     this.#topics = topics;
     this.#brokers = brokers;

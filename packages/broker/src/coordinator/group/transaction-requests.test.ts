@@ -59,7 +59,7 @@ async function begin(settings: Partial<GroupSettings> = {}) {
     const partition = groups[0]?.topics[0]?.partitions[0];
     return `${errorName(partition?.errorCode ?? -1)} ${partition?.committedOffset}`;
   };
-  /** The errors since the last look. */
+  /** Returns the errors received since the last call. */
   const seen = async (): Promise<string[]> => {
     await world.settle();
     return errors.splice(0);

@@ -1,11 +1,12 @@
-// The requests of transactions, from the wire to a decision and back: TxnOffsetCommit, and the markers that WriteTxnMarkers orders.
+// Handles TxnOffsetCommit, and WriteTxnMarkers for `__consumer_offsets`.
 //
-//   TxnOffsetCommit --> the producer's transaction is open here already? --yes------------------+--> decide, append
-//                         no --> ask its coordinator: verify (older clients) or add (KIP-890) --+
-//                                       ^                                                       |
-//                                       +---- a marker of the producer was appended meanwhile --+
+//   TxnOffsetCommit --> transaction already open in this partition? --yes-----------+--> decide, append
+//                         no --> transaction coordinator: verify or add (KIP-890) --+
+//                                       ^                                           |
+//                                       +---- a marker was appended meanwhile ------+
 //
-// Must stay true: no offset is appended to a transaction that its coordinator does not know to have this partition; otherwise nobody would ever end it.
+// Invariant: offsets are appended only if the transaction coordinator has this partition in the transaction.
+// Otherwise no marker would ever end the transaction.
 import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import { newTxnOffsetCommitResponse } from '@moldau/protocol/generated/txn-offset-commit.ts';
@@ -29,11 +30,11 @@ import type { CommitAnswer } from './offset-commit.ts';
 import { commitTransactionalOffsets } from './txn-offset-commit.ts';
 import type { TxnCommitRequest } from './txn-offset-commit.ts';
 
-/** From this version on clients count on the broker to add the partition to the transaction (KIP-890). */
+/** From this version on, the broker adds the partition to the transaction (KIP-890). */
 const ADDS_PARTITION_VERSION = 5;
-/** Older clients do not know COORDINATOR_LOAD_IN_PROGRESS here. */
+/** Older clients cannot handle COORDINATOR_LOAD_IN_PROGRESS in this response. */
 const LOADING_VERSION = 2;
-/** Older clients do not know TRANSACTION_ABORTABLE. */
+/** Older clients cannot handle TRANSACTION_ABORTABLE. */
 const ABORTABLE_VERSION = 4;
 /** KIP-1319: topics are identified by id, and clients handle STALE_MEMBER_EPOCH and GROUP_ID_NOT_FOUND. */
 const TOPIC_IDS_VERSION = 6;
@@ -72,7 +73,7 @@ export async function handleTxnOffsetCommit(
   return newTxnOffsetCommitResponse({ topics });
 }
 
-/** What clients of the version do not know, in terms that they do. */
+/** Replaces errors that clients of this version cannot handle. */
 function asKnownBy(apiVersion: number, error: ErrorName): ErrorName {
   if (error === 'COORDINATOR_LOAD_IN_PROGRESS' && apiVersion < LOADING_VERSION)
     return 'COORDINATOR_NOT_AVAILABLE';
@@ -81,7 +82,7 @@ function asKnownBy(apiVersion: number, error: ErrorName): ErrorName {
   return error;
 }
 
-/** An error of all partitions, or one of each. */
+/** Returns one error for all partitions, or one per partition. */
 async function commit(
   shards: GroupShards,
   verifier: PartitionVerifier,
@@ -116,7 +117,9 @@ async function commit(
   }
 }
 
-/** Commits if it still may; undefined when the transaction has ended meanwhile. */
+/**
+ * Commits if `mayCommit` still holds. Resolves with undefined if the transaction has ended in the meantime.
+ */
 const decide = (
   shards: GroupShards,
   request: TxnCommitRequest,
@@ -129,11 +132,11 @@ const decide = (
 /** Every ErrorCode has a name. */
 const nameOf = (code: ErrorCode): ErrorName => errorName(code) as ErrorName;
 
-/** Retriable trouble on the way to the transaction's coordinator: this error makes clients of all versions try again here. */
+/** Maps a retriable verification failure to an error that clients of all versions retry. */
 const notVerified = (error: ErrorCode): ErrorName =>
   error === ErrorCode.NOT_ENOUGH_REPLICAS ? 'COORDINATOR_LOAD_IN_PROGRESS' : nameOf(error);
 
-/** The partition does not take what a fenced producer, or a fenced coordinator, wants to append. */
+/** Returns the error if the append failed because the producer or the transaction coordinator is fenced. */
 function fencedBy(error: unknown): ErrorName | undefined {
   const code = appendErrorOf(error);
   switch (code) {
@@ -147,7 +150,10 @@ function fencedBy(error: unknown): ErrorName | undefined {
   }
 }
 
-/** Appends the marker; what the producer has pending in the partition is visible, or gone, once that is durable. */
+/**
+ * Appends a transaction marker. Once it is durable, the producer's pending offsets are committed or
+ * discarded.
+ */
 export async function completeTransaction(
   shards: GroupShards,
   partition: number,
@@ -163,7 +169,7 @@ export async function completeTransaction(
   } catch (error) {
     if (!(error instanceof CoordinatorError)) throw error;
     const fenced = fencedBy(error);
-    // The coordinator of the transaction looks for the leader again and orders the marker once more.
+    // On NOT_LEADER_OR_FOLLOWER, the transaction coordinator finds the leader again and resends the marker.
     return fenced === undefined ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode[fenced];
   }
 }

@@ -1,4 +1,4 @@
-// Stories of offsets that are committed in transactions; told with those of group-scenarios.ts.
+// Scenarios for transactional offset commits.
 import type { Scenario } from './group-scenarios.ts';
 
 export const TRANSACTION_SCENARIOS: Readonly<Record<string, Scenario>> = {

@@ -1,12 +1,12 @@
-// What the transaction's coordinator has said about a producer holds until the producer's transaction ends here: a marker that is appended between its
-// answer and the commit makes the answer void, or the commit would open a transaction that nobody will ever end.
+// Tracks verifications in progress for transactional offset commits.
 //
-//   begin --> coordinator asked --> answer --> isValid? --> offsets appended
-//                        marker appended here: no longer valid
+// A marker appended between the transaction coordinator's response and the commit invalidates the
+// verification. Otherwise the commit would open a hanging transaction.
 //
-// Must stay true: what is kept here is no state of the log and is never undone; a verification that has become void stays so.
+// Invariant: this state is not part of the log and is never rolled back. An invalidated verification stays
+// invalid.
 
-/** A question to the coordinator that has been asked, or whose answer is about to be used. */
+/** A verification that is in flight, or whose result has not been used yet. */
 export interface Verification {
   readonly producerId: number;
 }
@@ -26,7 +26,7 @@ export class TransactionVerifications {
     return this.#valid.get(verification.producerId)?.has(verification) === true;
   }
 
-  /** The answer is used, or not needed any more. */
+  /** Releases a verification that has been used or abandoned. */
   end(verification: Verification): void {
     const { producerId } = verification;
     const valid = this.#valid.get(producerId);
@@ -34,7 +34,7 @@ export class TransactionVerifications {
     if (valid?.size === 0) this.#valid.delete(producerId);
   }
 
-  /** The producer's transaction ended. */
+  /** Invalidates the producer's verifications because its transaction has ended. */
   ended(producerId: number): void {
     this.#valid.delete(producerId);
   }

@@ -1,9 +1,11 @@
-// Whatever groups and transactions do, in whatever order, however late records become durable or are lost, offsets are what the log says:
+// Property test. For any sequence of commits, markers, deletions, flushes and discards, the offsets match the
+// log:
 //
-//   committed offset of a partition = the last record of its key that counts: one outside transactions, or of a transaction with a commit marker
-//   pending                         = records of transactions without a marker, behind the last tombstone of their key
+// - The committed offset is the key's last record that is non-transactional or has a commit marker.
+// - The pending offsets are the transactional records that have no marker and follow the key's last
+//   tombstone.
 //
-// and that is so after a discard, after a restart, and for a log that has been compacted.
+// This also holds after a restart and after compaction.
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 import { test } from 'node:test';
@@ -53,7 +55,7 @@ const step = fc.oneof(
 );
 type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
 
-/** By `group/topic`: the offset that is committed, and whether one is pending. */
+/** The committed offset and whether one is pending, by `group/topic`. */
 type Offsets = Record<string, { readonly committed: number | undefined; readonly pending: boolean }>;
 
 interface KeyRecord {
@@ -62,7 +64,7 @@ interface KeyRecord {
   readonly producerId: number | undefined;
 }
 
-/** What the log says, worked out from all of it at once. */
+/** Reference model that computes the offsets from the whole log. */
 function offsetsIn(entries: readonly StoredEntry[]): Offsets {
   const records = recordsByKey(entries);
   const outcomeOf = (record: KeyRecord): 'committed' | 'aborted' | 'open' => {
@@ -100,7 +102,7 @@ function recordsByKey(entries: readonly StoredEntry[]): Map<string, KeyRecord[]>
   return records;
 }
 
-/** What the state says. */
+/** Reads the offsets from the coordinator's state. */
 function offsetsOf(state: GroupState): Offsets {
   const offsets: Offsets = {};
   for (const groupId of GROUPS)
@@ -112,7 +114,7 @@ function offsetsOf(state: GroupState): Offsets {
   return offsets;
 }
 
-/** The log, read from its start; `keeps` says which entries compaction has left. */
+/** Replays the log. `keeps` selects the entries that survived compaction. */
 function recovered(entries: readonly StoredEntry[], keeps: (at: number) => boolean = () => true): GroupState {
   const state = new GroupState(DEFAULT_GROUP_SETTINGS, new UndoLog());
   for (const [at, entry] of entries.entries()) {
@@ -123,7 +125,10 @@ function recovered(entries: readonly StoredEntry[], keeps: (at: number) => boole
   return state;
 }
 
-/** As the cleaner does it below the last stable offset: the last record of each key that counts, and none of what was aborted. */
+/**
+ * Models the log cleaner. Below the last stable offset, it retains only the last non-aborted record of each
+ * key.
+ */
 function survivesCompaction(entries: readonly StoredEntry[]): (at: number) => boolean {
   const open = new Map<number, number>();
   const aborted = new Set<number>();
@@ -185,7 +190,7 @@ class Run {
     this.#check();
   }
 
-  /** Tells what is committed when it is asked, and only once that is durable. */
+  /** Checks that a fetch returns the offsets as of the request, and only once they are durable. */
   #fetch(groupId: string): void {
     const expected = offsetsIn(this.log.entries);
     const { log } = this;
@@ -209,7 +214,7 @@ class Run {
             assert.equal(partitions[0]?.offset?.offset, committed);
             assert.equal(partitions[0]?.isUnstable, pending);
           }
-          // What the answer rests on is durable: a power cut now would leave it there.
+          // Every entry that the response depends on must survive a power failure.
           assert.deepEqual(log.restarted().entries.slice(0, seen.length), seen);
         },
         () => undefined,

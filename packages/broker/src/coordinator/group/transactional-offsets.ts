@@ -1,13 +1,14 @@
-// Offsets that producers have committed as part of transactions which have not ended: nobody sees them yet.
+// Offsets committed in open transactions. They are not visible until the transaction commits.
 //
-//   TxnOffsetCommit --> pending, by producer --commit marker--> committed, unless a commit that lies behind it in the log is there already
-//                              |         |
-//                              |         +--abort marker------> gone
-//                              +--deleted with its group or topic, or by OffsetDelete
+//   TxnOffsetCommit --> pending --commit marker--> committed, unless a later commit exists in the log
+//                        |   |
+//                        |   +----abort marker---> discarded
+//                        +--deleted with its group or topic, or by OffsetDelete
 //
-// Must stay true:
-//   - a producer has an entry from its first commit to its marker, even when all that it committed was deleted meanwhile: its transaction is open;
-//   - a group is in `groups` of whoever has an offset of it pending.
+// Invariants:
+// - A producer has an entry from its first commit until its marker, even if all of its offsets are deleted in
+//   between.
+// - `#producers` lists a producer under every group for which it has a pending offset.
 import { UndoMap } from '../undo-log.ts';
 import type { UndoLog } from '../undo-log.ts';
 import type { TransactionalProducer } from '../coordinator-log.ts';
@@ -19,9 +20,9 @@ interface OpenTransaction {
   readonly offsets: CommittedOffsets;
 }
 
-/** What a transaction takes beside its offsets. */
+/** Estimated size of a transaction, excluding its offsets. */
 const TRANSACTION_BYTES = 300;
-/** Its table of one group, and its place among the producers of that. */
+/** Estimated size of a transaction's map for one group and its entry in `#producers`. */
 const GROUP_BYTES = 400;
 
 const bytesOf = (open: OpenTransaction | undefined): number =>
@@ -31,7 +32,10 @@ export class TransactionalOffsets {
   readonly #undo: UndoLog;
   /** By producer id. */
   readonly #open: UndoMap<number, OpenTransaction>;
-  /** By group: the producers that have offsets of it pending, each with the id of the group: it may be long, and all share one text. */
+  /**
+   * The producers with pending offsets, by group ID. Each value is the group ID again, so that all producers
+   * share one copy of a potentially long string.
+   */
   readonly #producers: UndoMap<string, UndoMap<number, string>>;
 
   #bytes = 0;
@@ -44,22 +48,22 @@ export class TransactionalOffsets {
     this.#producers = new UndoMap(undo);
   }
 
-  /** What all of them take in memory, as an estimate. */
+  /** Estimated memory used by all pending offsets. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Whether the producer, in this epoch, has a transaction open here. */
+  /** Whether the producer has an open transaction with this epoch in this partition. */
   isOpen({ producerId, producerEpoch }: TransactionalProducer): boolean {
     return this.#open.get(producerId)?.producerEpoch === producerEpoch;
   }
 
-  /** Whether any transaction has offsets of the group pending. */
+  /** Whether any transaction has pending offsets for the group. */
   hasAny(groupId: string): boolean {
     return this.#producers.get(groupId) !== undefined;
   }
 
-  /** Whether any transaction has an offset of the partition pending. */
+  /** Whether any transaction has a pending offset for the partition. */
   has(groupId: string, topic: string, partition: number): boolean {
     for (const producerId of this.#producers.get(groupId)?.keys() ?? []) {
       if (this.get(producerId, groupId, topic, partition) !== undefined) return true;
@@ -80,7 +84,7 @@ export class TransactionalOffsets {
   ): void {
     let open = this.#open.get(producerId);
     if (open?.producerEpoch !== producerEpoch) {
-      // The transaction of an older epoch has ended before a newer one begins; should it not have, the next marker ends both.
+      // A transaction of an older epoch should have ended by now. If it has not, the next marker ends both.
       open = { producerEpoch, offsets: open?.offsets ?? this.#newOffsets() };
       this.#open.set(producerId, open);
     }
@@ -91,7 +95,7 @@ export class TransactionalOffsets {
     open.offsets.set(sharedId, topic, partition, offset);
   }
 
-  /** Deletes what any transaction has pending for the partition. */
+  /** Deletes the partition's pending offset in every transaction. */
   delete(groupId: string, topic: string, partition: number): void {
     for (const producerId of this.#producers.get(groupId)?.keys() ?? []) {
       const offsets = this.#open.get(producerId)?.offsets;
@@ -101,7 +105,7 @@ export class TransactionalOffsets {
     }
   }
 
-  /** The producer's transaction is over: takes out and returns what it had pending. */
+  /** Ends the producer's transaction. Removes and returns its pending offsets. */
   end(producerId: number): CommittedOffsets | undefined {
     const open = this.#open.get(producerId);
     if (open === undefined) return undefined;
@@ -110,7 +114,10 @@ export class TransactionalOffsets {
     return open.offsets;
   }
 
-  /** The group's partitions with pending offsets; one that several transactions have comes several times. */
+  /**
+   * Yields the group's pending offsets. A partition appears once for each transaction that has an offset for
+   * it.
+   */
   *of(groupId: string): Generator<{ topic: string; partition: number; offset: CommittedOffset }> {
     for (const producerId of this.#producers.get(groupId)?.keys() ?? []) {
       for (const [topic, partitions] of this.#open.get(producerId)?.offsets.of(groupId) ?? []) {

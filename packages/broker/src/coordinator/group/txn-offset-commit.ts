@@ -1,6 +1,6 @@
-// TxnOffsetCommit: where a group will have come to once the producer's transaction is committed. Members are checked as for OffsetCommit (KIP-447), so
-// that one which has lost its partitions cannot commit for them; but a rebalance that is under way does not matter, and clients that know nothing of
-// members (versions 0 to 2) may always commit.
+// TxnOffsetCommit validates the member like OffsetCommit (KIP-447), so a member that lost its partitions
+// cannot commit for them. It ignores a rebalance in progress. Versions 0 to 2 carry no member ID and may
+// always commit.
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { TransactionalProducer } from '../coordinator-log.ts';
 import type { DecisionContext } from '../coordinator-shard.ts';

@@ -1,9 +1,10 @@
-// The share coordinator as the rest of the broker sees it (KIP-932): it keeps what share groups do with records, for the leaders of their partitions.
+// The entry point of the share coordinator (KIP-932). It persists the delivery state of share partitions for
+// their leaders.
 //
 //   Initialize-, Read-, Write-, DeleteShareGroupState, ReadShareGroupStateSummary
-//           --> which partition of `__share_group_state`, for each partition of the request by itself
-//           --> CoordinatorShard                               decide, append, apply, answer once durable
-//           --> share-decisions.ts                             pure decisions on ShareState
+//       --> ShareShards            routes each partition of the request to a `__share_group_state` partition
+//       --> CoordinatorRuntime     decides, appends, applies and responds once durable
+//       --> decision functions     pure functions over ShareCoordinatorShard
 import type {
   DeleteShareGroupStateRequest,
   DeleteShareGroupStateResponse,
@@ -41,13 +42,16 @@ import type { SharePartitionId } from './share-records.ts';
 import { ShareShards, type DecideShare, type ShareShardsOptions } from './share-shards.ts';
 import type { ShareEntry } from './share-state.ts';
 
-/** A request about partitions of topics, as all five are. */
+/** The shape that all five requests share. */
 interface Asked<Partition> {
   readonly groupId: string;
   readonly topics: readonly { readonly topicId: Uint8Array; readonly partitions: readonly Partition[] }[];
 }
 
-/** Keeps the state of the share partitions whose partition of `__share_group_state` this broker leads. Every Kafka outcome is in the response. */
+/**
+ * Serves the partitions of `__share_group_state` that this broker leads. Kafka errors are returned in the
+ * response.
+ */
 export class ShareCoordinator {
   readonly #shards: ShareShards;
 
@@ -55,12 +59,12 @@ export class ShareCoordinator {
     this.#shards = new ShareShards(options);
   }
 
-  /** The partition of `__share_group_state` that keeps the state; by the key of FindCoordinator. */
+  /** Returns the partition of `__share_group_state` for a FindCoordinator key. */
   partitionFor(key: string): number {
     return this.#shards.partitionFor(key);
   }
 
-  /** This broker leads a partition of `__share_group_state`: reads it. */
+  /** Loads a partition of `__share_group_state` after this broker becomes its leader. */
   onLeader(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
     return this.#shards.lead(partition, epoch, log);
   }
@@ -124,7 +128,7 @@ export class ShareCoordinator {
     this.#shards.close();
   }
 
-  /** Answers for each partition, those of a topic together. */
+  /** Runs `handle` for every requested partition and groups the results by topic. */
   #each<Partition extends { readonly partition: number }, Answer>(
     { groupId, topics }: Asked<Partition>,
     answer: (asked: Partition, id: SharePartitionId) => Promise<Answer>,

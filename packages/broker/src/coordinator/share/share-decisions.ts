@@ -1,4 +1,5 @@
-// What becomes of a request about the state of one partition that a share group reads. Pure: from the state to records and an answer.
+// The share coordinator's decisions. Each is a pure function from the state and one partition's request to
+// records and a response.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { CoordinatorRecord } from '../coordinator-log.ts';
 import type { DecisionContext } from '../coordinator-shard.ts';
@@ -32,11 +33,11 @@ const answer = (
 
 export interface Beginning extends SharePartitionId {
   readonly stateEpoch: number;
-  /** -1: the leader finds out, by `share.auto.offset.reset`. */
+  /** -1 means that the partition leader applies `share.auto.offset.reset`. */
   readonly startOffset: number;
 }
 
-/** The group begins with the partition, or begins anew at another offset. */
+/** Initializes the share partition, or resets it to another start offset. */
 export function initialize(
   state: ShareState,
   context: DecisionContext,
@@ -50,7 +51,7 @@ export function initialize(
       context,
       refused(ErrorCode.FENCED_STATE_EPOCH, 'The share partition was initialized again since.'),
     );
-  // Whoever begins at no place of its own finds what others have begun: members that join at the same time ask for it twice.
+  // Without an explicit offset, initialization is idempotent. Members that join concurrently both request it.
   if (known !== undefined && startOffset === -1) return answer(context, NONE);
   if (known === undefined && !hasRoom)
     return answer(
@@ -78,9 +79,12 @@ export interface StateWrite extends SharePartitionId {
   readonly batches: readonly StoredBatch[];
 }
 
-/** Of one partition, and of one write. A snapshot has to hold them, at 20 bytes each; a leader has one at most for each record in work. */
+/**
+ * Maximum number of state batches per partition and per write. A snapshot must hold them all, at 20 bytes
+ * each. A leader has at most one per in-flight record.
+ */
 const MAX_BATCHES = 40_000;
-/** So many a partition may have, however little memory there is. */
+/** The number of state batches that a partition may have even at the memory limit. */
 const FEW_BATCHES = 100;
 
 export function write(
@@ -108,9 +112,11 @@ export function write(
   return answer(context, NONE, [recordOf(state, context, known, written)]);
 }
 
-/** What takes no more than before always does. */
+/**
+ * Whether the write stays within `maxBatches`. A write that does not increase the batch count always fits.
+ */
 function fits({ batches: known }: ShareEntry, { batches, startOffset }: StateWrite, most: number): boolean {
-  // Each may cut one that is known in two.
+  // Each new batch can split an existing one in two.
   if (known.length + 2 * batches.length <= most) return true;
   return (
     batches.length <= MAX_BATCHES &&
@@ -136,7 +142,7 @@ function problemOf(
     : undefined;
 }
 
-/** What has changed, or, every so often, everything. */
+/** Returns an update record, or a full snapshot after `updatesPerSnapshot` updates. */
 function recordOf(
   state: ShareState,
   { nowMs }: DecisionContext,
@@ -173,7 +179,7 @@ function recordOf(
 
 export type ReadAnswer = ShareRefusal | { readonly entry: ShareEntry };
 
-/** A leader begins with the partition: from now on those before it write nothing. */
+/** Reads the state for a new leader and stores its epoch, which fences earlier leaders. */
 export function read(
   state: ShareState,
   context: DecisionContext,
@@ -188,12 +194,12 @@ export function read(
   return answer(context, { entry } satisfies ReadAnswer, [recordOf(state, context, entry, raised)]);
 }
 
-/** Undefined: the group has not begun with the partition. */
+/** Responds with the stored entry, which is undefined if the partition is not initialized. */
 export function summarize(state: ShareState, context: DecisionContext, id: SharePartitionId): ShareDecision {
   return answer(context, state.hasPartition(id) ? { entry: state.get(id) } : UNKNOWN_PARTITION);
 }
 
-/** Whether there was anything to forget makes no difference. */
+/** Deletes the partition's state. Succeeds even if there is none. */
 export function forget(state: ShareState, context: DecisionContext, id: SharePartitionId): ShareDecision {
   return answer(context, NONE, state.get(id) === undefined ? [] : [shareTombstone(id)]);
 }

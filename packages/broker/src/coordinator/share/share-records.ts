@@ -1,11 +1,11 @@
-// Records of `__share_group_state`, in Kafka's own layouts:
+// Encodes and decodes the records of `__share_group_state`, in Kafka's formats.
 //
-//   key   type int16 | group, topic id, partition        value version int16 | ...
-//   0     ShareSnapshotKey                               ShareSnapshotValue: all that is known of the partition
-//   1     ShareUpdateKey                                 ShareUpdateValue: what has changed since the last snapshot
+//   type   key (group, topic ID, partition)   value
+//   0      ShareSnapshotKey                   ShareSnapshotValue: the partition's complete state
+//   1      ShareUpdateKey                     ShareUpdateValue: an incremental change
 //
-// A snapshot without a value: the partition is forgotten. Updates build upon each other, so this topic is never compacted: what lies before the
-// snapshots of all partitions is deleted.
+// A snapshot tombstone deletes the partition's state. Updates build on each other, so the topic is never
+// compacted. Instead, records before the oldest live snapshot are deleted.
 import type { Codec } from '@moldau/protocol/codec.ts';
 import {
   newShareSnapshotValue,
@@ -23,14 +23,14 @@ import { Writer } from '@moldau/protocol/writer.ts';
 import type { CoordinatorRecord } from '../coordinator-log.ts';
 import type { StoredBatch } from './stored-batches.ts';
 
-/** A partition as a group reads it. */
+/** Identifies a share partition: one topic partition as consumed by one share group. */
 export interface SharePartitionId {
   readonly groupId: string;
   readonly topicId: string;
   readonly partition: number;
 }
 
-/** Decides which partition of `__share_group_state` keeps it (FindCoordinator), as in Kafka. */
+/** The FindCoordinator key, which selects the partition of `__share_group_state` as in Kafka. */
 export const shareKey = ({ groupId, topicId, partition }: SharePartitionId): string =>
   `${groupId}:${topicId}:${partition}`;
 
@@ -38,7 +38,7 @@ export interface ShareUpdate {
   readonly snapshotEpoch: number;
   readonly leaderEpoch: number;
   readonly startOffset: number;
-  /** Of the records from `startOffset` on; -1: not known. */
+  /** The number of records from `startOffset` on whose delivery is complete, or -1 if unknown. */
   readonly deliveryCompleteCount: number;
   readonly batches: readonly StoredBatch[];
 }
@@ -95,8 +95,8 @@ function encode<Message>(codec: Codec<Message>, prefix: number, message: Message
 }
 
 /**
- * Reads a record; undefined: it is of no kind that is known.
- * @throws DecodeError when the bytes are not what their type says
+ * Decodes a record. Returns undefined for an unknown record type.
+ * @throws DecodeError if the record is malformed
  */
 export function readShareRecord({ key, value }: CoordinatorRecord): ShareRecord | undefined {
   const reader = new Reader(key);

@@ -1,4 +1,4 @@
-// Which share partitions this broker keeps the state of: one shard for each partition of `__share_group_state` that it leads.
+// Holds one shard for each partition of `__share_group_state` that this broker leads.
 import type { Clock, Random } from '@moldau/runtime';
 import type { CoordinatorLog } from '../coordinator-log.ts';
 import { coordinatorPartition } from '../coordinator-partition.ts';
@@ -11,11 +11,11 @@ export interface ShareShardsOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly settings: ShareStateSettings;
-  /** Partitions of `__share_group_state`. */
+  /** Returns the partition count of `__share_group_state`. */
   partitions(): number;
-  /** Whether there is such a partition. */
+  /** Whether the topic partition exists. */
   hasPartition(topicId: string, partition: number): boolean;
-  /** Told of failures that no client is. */
+  /** Called for failures that belong to no request. */
   readonly onError: (error: unknown) => void;
 }
 
@@ -38,7 +38,10 @@ export class ShareShards {
     return coordinatorPartition(key, this.#options.partitions());
   }
 
-  /** This broker leads the partition in `epoch`: reads it. Until it resolves requests are answered COORDINATOR_LOAD_IN_PROGRESS. */
+  /**
+   * Loads the partition for leader epoch `epoch`. Meanwhile, requests may fail with
+   * COORDINATOR_LOAD_IN_PROGRESS.
+   */
   async lead(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
     const before = this.#shards.get(partition);
     if (before !== undefined && before.epoch >= epoch) return;
@@ -46,7 +49,7 @@ export class ShareShards {
     const { clock, random, settings, onError } = this.#options;
     const { maxPendingRequests, retryDelayMs, loadPatienceMs } = settings;
     const onEffect = (effect: unknown): void => {
-      // What is kept too long is deleted the next time.
+      // If this fails, a later prune deletes the records.
       log.deleteBefore?.((effect as PruneLog).beforeOffset).catch(onError);
     };
     const shard: Held['shard'] = new CoordinatorShard(
@@ -65,7 +68,7 @@ export class ShareShards {
     this.#shards.delete(partition);
   }
 
-  /** Whether other share partitions may be begun. */
+  /** Whether the stored state is below the memory limit. */
   get hasRoom(): boolean {
     let bytes = 0;
     for (const { shard } of this.#shards.values()) bytes += shard.state.storedBytes;
@@ -73,8 +76,8 @@ export class ShareShards {
   }
 
   /**
-   * Undefined: another broker keeps the state of the partition.
-   * @throws CoordinatorError (rejects) when there is no answer
+   * Runs a decision on the partition's shard. Returns undefined if this broker is not its coordinator.
+   * Rejects with a CoordinatorError if the shard cannot complete the decision.
    */
   decide<Answer>(id: SharePartitionId, decide: DecideShare): Promise<Answer> | undefined {
     return this.#shards.get(this.partitionFor(shareKey(id)))?.shard.request<Answer>(decide);

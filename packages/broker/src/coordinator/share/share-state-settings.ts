@@ -1,19 +1,22 @@
-// Settings of the coordinator that keeps the state of share groups, named as in Kafka where Kafka has them.
+// The share coordinator's config and limits.
 
 export interface ShareStateSettings {
   /** `share.coordinator.snapshot.update.records.per.snapshot` */
   readonly updatesPerSnapshot: number;
   /** `share.coordinator.state.topic.prune.interval.ms` */
   readonly pruneIntervalMs: number;
-  /** A partition whose last snapshot lies further back is written anew, so that what is older can be deleted. */
+  /**
+   * A snapshot more than this many records before the log end is rewritten, so that older records can be
+   * deleted.
+   */
   readonly maxRecordsBehind: number;
-  /** What the state of all partitions may take in memory; beyond it no other is begun. */
+  /** Memory limit for the state of all share partitions. Above it, no new partition is initialized. */
   readonly maxStoredBytes: number;
-  /** Requests that may wait for an answer at once in one partition. */
+  /** Maximum number of pending requests per partition. */
   readonly maxPendingRequests: number;
-  /** How long until something that could not be stored is tried again. */
+  /** Delay before retrying a background write that failed. */
   readonly retryDelayMs: number;
-  /** So long requests wait for a partition's state that is being read, before they are answered COORDINATOR_LOAD_IN_PROGRESS. */
+  /** How long requests wait for a partition to load before they fail with COORDINATOR_LOAD_IN_PROGRESS. */
   readonly loadPatienceMs: number;
 }
 

@@ -1,12 +1,14 @@
-// The state of one partition of `__share_group_state`: what share groups have done with records of the partitions that hash to it, as a state machine for
-// CoordinatorShard. The leaders of those partitions write it; the group coordinator begins and deletes it.
+// The state machine of one `__share_group_state` partition, run by CoordinatorRuntime. It holds the delivery
+// state of the share partitions that hash to it. Partition leaders write the state, and the group coordinator
+// initializes and deletes it.
 //
-//   initialize --snapshot--> known --write: update--> ... --write: every so many a snapshot--> known --delete: tombstone--> forgotten
+//   initialize (snapshot) --> write (update, periodically a snapshot) ... --> delete (tombstone)
 //
-// Must stay true:
-//   - a leader that was replaced writes nothing any more: each write has the leader's epoch, and reading raises it;
-//   - what was begun anew (`stateEpoch`) is not written over by who knew it before;
-//   - the log from `keptFrom` on says everything: what lies before is deleted from time to time.
+// Invariants:
+// - A replaced leader cannot write. Every write carries the leader epoch, and a new leader's read raises it.
+// - A write with an older `stateEpoch` cannot overwrite a reinitialized partition.
+// - The log from the oldest live snapshot on contains the whole state. Earlier records are pruned
+//   periodically.
 import type { CoordinatorRecord } from '../coordinator-log.ts';
 import type { CoordinatorState, Decision, DecisionContext } from '../coordinator-shard.ts';
 import { UndoMap, type UndoLog } from '../undo-log.ts';
@@ -21,15 +23,15 @@ import {
 import type { ShareStateSettings } from './share-state-settings.ts';
 import { layOver } from './stored-batches.ts';
 
-/** What is known of a partition. */
+/** The current state of one share partition. */
 export interface ShareEntry extends ShareSnapshot, SharePartitionId {
-  /** Where its last snapshot lies in the log. */
+  /** The log offset of the latest snapshot. */
   readonly snapshotAt: number;
-  /** Records since then. */
+  /** The number of update records since that snapshot. */
   readonly updates: number;
 }
 
-/** The log is not needed before the offset. */
+/** An effect that deletes the log before the offset. */
 export interface PruneLog {
   readonly beforeOffset: number;
 }
@@ -39,7 +41,7 @@ export type ShareDecision = Decision<ShareChange>;
 
 const ENTRY_BYTES = 600;
 const BATCH_BYTES = 80;
-/** Snapshots written in one decision of partitions that hold up the deletion. */
+/** Maximum number of snapshots, and of tombstones, written per prune. */
 const SNAPSHOTS_AT_ONCE = 500;
 
 export class ShareState implements CoordinatorState<ShareChange> {
@@ -47,12 +49,12 @@ export class ShareState implements CoordinatorState<ShareChange> {
   readonly #entries: UndoMap<string, ShareEntry>;
   readonly #hasPartition: (topicId: string, partition: number) => boolean;
   #bytes = 0;
-  /** Behind the last record. */
+  /** The offset after the last applied record. */
   #endOffset = 0;
   #nextPruneMs = Infinity;
   #prunedBefore = 0;
 
-  /** @param hasPartition whether there is such a partition still */
+  /** @param hasPartition whether the topic partition still exists */
   constructor(
     settings: ShareStateSettings,
     undo: UndoLog,
@@ -77,7 +79,7 @@ export class ShareState implements CoordinatorState<ShareChange> {
     return this.#entries.size;
   }
 
-  /** What all of it takes in memory, as an estimate. */
+  /** Estimated memory used by the state. */
   get storedBytes(): number {
     return this.#bytes;
   }
@@ -130,8 +132,8 @@ export class ShareState implements CoordinatorState<ShareChange> {
   }
 
   /**
-   * Frees the log up to the oldest snapshot; those that lie far back are written anew, so that one idle group does not hold all others up, and partitions that were
-   * deleted are forgotten.
+   * Prunes the log up to the oldest snapshot. Rewrites old snapshots, so that an idle group does not block
+   * pruning, and deletes the state of deleted partitions.
    */
   expire(context: DecisionContext): ShareDecision {
     const changes = [this.#nextPrune(context)];
@@ -150,7 +152,7 @@ export class ShareState implements CoordinatorState<ShareChange> {
       ...kept.map((entry) => snapshotRecord(entry, { ...entry, snapshotEpoch: entry.snapshotEpoch + 1 })),
     ];
     const prune: ShareDecision = { records: [], changes, replies: [], effects };
-    // They do not depend on each other, but on no effect.
+    // The records may be split across batches, so the effect goes in a separate part.
     return { records, splittable: true, changes: [], replies: [], parts: [prune] };
   }
 

@@ -1,11 +1,12 @@
-// What is stored of the records that a share group works on: neighbours in the same state are one batch, and what lies between batches was never heard of.
-// A write says what has changed; it is laid over what was known.
+// State batches store the delivery state of a share partition. A batch is a range of adjacent offsets with
+// the same state and delivery count. Offsets between batches have no stored state. A write contains only
+// changes and overlays the stored batches:
 //
-//   known   [0-9 available x1]          [15-19 acknowledged]
-//   newer          [5-14 acknowledged          ]               from start 2 on
-//   then      [2-4 available x1][5-19 acknowledged         ]
+//   stored  [0-9 available x1]          [15-19 acknowledged]
+//   write          [5-14 acknowledged          ]               start offset 2
+//   result    [2-4 available x1][5-19 acknowledged         ]
 
-/** The numbers of the wire. */
+/** The values used on the wire. */
 export const StoredState = { AVAILABLE: 0, ACKNOWLEDGED: 2, ARCHIVED: 4 } as const;
 export type StoredState = (typeof StoredState)[keyof typeof StoredState];
 
@@ -16,7 +17,7 @@ export interface StoredBatch {
   readonly deliveryCount: number;
 }
 
-/** @returns what is known then, by offset; nothing below `startOffset` */
+/** Overlays `newer` on `stored`. Returns batches sorted by offset, with nothing below `startOffset`. */
 export function layOver(
   known: readonly StoredBatch[],
   newer: readonly StoredBatch[],
@@ -39,14 +40,14 @@ const isContinued = (last: StoredBatch, next: StoredBatch): boolean =>
   last.deliveryState === next.deliveryState &&
   last.deliveryCount === next.deliveryCount;
 
-/** By offset, each over those before it. Half by half: one after the other would take the square of their number. */
+/** Sorts batches by offset, with later ones overriding earlier ones. Merge sort avoids quadratic time. */
 function flattened(batches: readonly StoredBatch[]): readonly StoredBatch[] {
   if (batches.length <= 1) return batches;
   const half = batches.length >>> 1;
   return merged(flattened(batches.slice(0, half)), flattened(batches.slice(half)));
 }
 
-/** Both are by offset, and so is what comes of them. */
+/** Merges two sorted lists. Where they overlap, `over` takes precedence. */
 function merged(under: readonly StoredBatch[], over: readonly StoredBatch[]): readonly StoredBatch[] {
   const result: StoredBatch[] = [];
   let at = 0;

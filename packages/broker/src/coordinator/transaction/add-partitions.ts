@@ -1,4 +1,5 @@
-// AddPartitionsToTxn: partitions become part of a producer's transaction, before the first batch of it is written to them; or are found to be.
+// AddPartitionsToTxn adds partitions to a transaction before the producer writes to them, or verifies that
+// they were added.
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { DecisionContext } from '../coordinator-shard.ts';
 import type { Transaction } from './transaction.ts';
@@ -15,7 +16,7 @@ export interface PartitionsToAdd {
   readonly topics: readonly TopicOfPartitions[];
 }
 
-/** Answers an ErrorName. */
+/** Responds with an ErrorName. */
 export function addPartitions(
   state: TransactionState,
   context: DecisionContext,
@@ -32,7 +33,10 @@ export function addPartitions(
   return stored(state, context, next, 'NONE' satisfies ErrorName);
 }
 
-/** Which of the partitions are part of the transaction. Answers an ErrorName for all of them, or a function from topic and partition to it. */
+/**
+ * Responds with a function that returns NONE for each partition in the transaction, and an error for any
+ * other.
+ */
 export function verifyPartitions(
   state: TransactionState,
   context: DecisionContext,

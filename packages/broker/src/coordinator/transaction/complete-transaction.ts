@@ -1,4 +1,3 @@
-// Every marker of a decision is durable: the transaction is over.
 import type { DecisionContext } from '../coordinator-shard.ts';
 import type { Transaction } from './transaction.ts';
 import { answered, stored } from './transaction-decision.ts';
@@ -6,7 +5,11 @@ import type { TransactionDecision, TransactionState } from './transaction-state.
 import { isPrepared } from './transaction-status.ts';
 import { complete } from './transaction-transitions.ts';
 
-/** @param decided the transaction whose markers were written: another one of the same id is left alone */
+/**
+ * Completes a prepared transaction once all of its markers are durable.
+ * @param prepared the transaction whose markers were written. A different transaction with the same ID is not
+ *   affected.
+ */
 export function completeTransaction(
   state: TransactionState,
   context: DecisionContext,

@@ -1,4 +1,4 @@
-// What partitions ask the coordinators of transactions: gathered by broker, answered as producers understand it.
+// Tests batching and error translation of partition verification.
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 import { test } from 'node:test';

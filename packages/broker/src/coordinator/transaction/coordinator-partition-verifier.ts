@@ -1,11 +1,11 @@
-// Asks the coordinators of transactions for partitions (PartitionVerifier): whether they belong to a transaction, or to make them so.
+// Implements PartitionVerifier by batching calls into AddPartitionsToTxn requests, like Kafka's
+// AddPartitionsToTxnManager.
 //
-//   ask, ask, ask --> batch of the coordinator's broker --AddPartitionsToTxn--> answers
+// At most one request is in flight to each remote broker. Calls made meanwhile go into the next request. A
+// request to the local broker is sent right after the current tick, so that all partitions of one Produce
+// request are added with one record.
 //
-// To another broker one request is under way at a time, and what is asked meanwhile goes with the next. To this broker itself a request goes as soon
-// as the work at hand is done, so that all partitions of one Produce make one record of the transaction.
-//
-// Must stay true: every ask is answered, and NONE only when the coordinator has said so.
+// Invariant: every call resolves, and resolves with NONE only if the coordinator returned NONE.
 import {
   newAddPartitionsToTxnRequest,
   type AddPartitionsToTxnRequest,
@@ -16,15 +16,15 @@ import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock } from '@moldau/runtime';
 import type { PartitionVerifier, TransactionPartition } from './partition-verifier.ts';
 
-/** Transactions in one request; more wait for the next. */
+/** Further transactions wait for the next request. */
 const MAX_TRANSACTIONS_PER_REQUEST = 1_000;
-/** Asks that may wait at once for one broker; more are answered NOT_ENOUGH_REPLICAS. */
+/** Maximum number of pending calls per broker. Further calls fail with NOT_ENOUGH_REPLICAS. */
 const MAX_WAITING = 100_000;
 
 export interface PartitionVerifierOptions {
   readonly clock: Clock;
   readonly brokerId: number;
-  /** Which broker coordinates the id; undefined: for now nobody. */
+  /** Returns the ID of the coordinating broker, or undefined if there currently is none. */
   coordinatorOf(transactionalId: string): number | undefined;
   addPartitionsToTxn(
     brokerId: number,
@@ -34,16 +34,16 @@ export interface PartitionVerifierOptions {
 
 type Mode = 'verify' | 'add';
 
-/** Everything asked for one producer in one mode. */
+/** All pending calls for one producer and mode. */
 interface Batch {
   readonly first: TransactionPartition;
   readonly mode: Mode;
-  /** By topic, then by partition: who waits. */
+  /** The waiting callers, by topic and partition. */
   readonly topics: Map<string, Map<number, ((error: ErrorCode) => void)[]>>;
 }
 
 interface BrokerBatches {
-  /** By transactional id, producer and mode. */
+  /** Keyed by mode, producer and transactional ID. */
   waiting: Map<string, Batch>;
   asks: number;
   underWay: boolean;
@@ -138,7 +138,10 @@ const transactionOf = ({ first, mode, topics }: Batch): AddPartitionsToTxnTransa
   topics: [...topics].map(([name, partitions]) => ({ name, partitions: [...partitions.keys()] })),
 });
 
-/** Our brokers answer transactions in the order of the request: one id may be there twice, for two producers. */
+/**
+ * Matches results by position, because one transactional ID can appear twice with different producers. Moldau
+ * brokers preserve the request order.
+ */
 function errorsOf(
   response: AddPartitionsToTxnResponse,
 ): (batch: number, topic: string, partition: number) => ErrorCode {
@@ -162,13 +165,13 @@ function errorsOf(
   };
 }
 
-/** What the coordinator said, as producers understand it. */
+/** Translates the coordinator's error to one that producers can handle. */
 function asked(error: ErrorCode, mode: Mode): ErrorCode {
   switch (error) {
     case ErrorCode.PRODUCER_FENCED:
       return ErrorCode.INVALID_PRODUCER_EPOCH;
     case ErrorCode.CONCURRENT_TRANSACTIONS:
-      // Clients that have the broker add partitions know that the end of their last transaction is still under way.
+      // Clients that rely on the broker to add partitions (KIP-890) retry this error.
       return mode === 'add' ? error : ErrorCode.NOT_ENOUGH_REPLICAS;
     case ErrorCode.NETWORK_EXCEPTION:
     case ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:

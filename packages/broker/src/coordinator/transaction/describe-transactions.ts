@@ -1,4 +1,3 @@
-// DescribeTransactions and ListTransactions: what transactions there are, as they are durable.
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { DecisionContext } from '../coordinator-shard.ts';
 import type { Transaction } from './transaction.ts';
@@ -10,7 +9,7 @@ export type DescribedTransaction =
   | { readonly error: 'NONE'; readonly transaction: Transaction }
   | { readonly error: Exclude<ErrorName, 'NONE'> };
 
-/** Answers a DescribedTransaction. */
+/** Responds with a DescribedTransaction. */
 export function describeTransaction(
   state: TransactionState,
   context: DecisionContext,
@@ -22,15 +21,15 @@ export function describeTransaction(
   return answered(context, answer);
 }
 
-/** Which transactions are asked for: those that fit everything that is given. */
+/** A transaction must match every filter that is defined. */
 export interface TransactionFilter {
   readonly statuses: ReadonlySet<TransactionStatus> | undefined;
   readonly producerIds: ReadonlySet<number> | undefined;
-  /** Those that have been open for longer, in ms. */
+  /** Matches transactions that started more than this many milliseconds ago. */
   readonly openForMs: number | undefined;
 }
 
-/** Answers an array of Transactions. */
+/** Responds with the matching transactions. */
 export function listTransactions(
   state: TransactionState,
   context: DecisionContext,

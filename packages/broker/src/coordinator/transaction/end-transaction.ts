@@ -1,17 +1,20 @@
-// EndTxn: the decision of a transaction, by its producer or, when that one is fenced or silent, by the coordinator.
+// Commits or aborts a transaction, on EndTxn from its producer or when the coordinator fences the producer.
 //
-// With transaction version 2 (KIP-890) each end raises the epoch, so that the epoch tells a repeated request from the next one. What is answered
-// (NONE: it has been carried out already; end: a transaction without partitions is aborted):
+// With transaction version 2 (KIP-890), every end bumps the epoch, which distinguishes a retry from a new
+// request. A retry carries the previous epoch, or the last epoch of the previous producer ID. The responses
+// are:
 //
-//                     abort                 commit
-//                     again    current      again    current       again: the epoch before, or the last epoch of the producer id before
-//   Empty             FENCED   end          FENCED   INVALID
-//   CompleteAbort     NONE     end          INVALID  INVALID
-//   CompleteCommit    INVALID  end          NONE     INVALID
-//   PrepareAbort,     CONCURRENT, whatever the epoch: the answer to an end comes before its markers are written, so the producer may
-//   PrepareCommit     have its next end, of nothing, on the way already
+//                     abort                  commit
+//                     retry     current      retry     current
+//   Empty             FENCED    abort        FENCED    INVALID
+//   CompleteAbort     NONE      abort        INVALID   INVALID
+//   CompleteCommit    INVALID   abort        NONE      INVALID
 //
-// Versions 0 and 1 know a repeated request by the state alone, and have nothing to end without partitions.
+// NONE means that the request was already executed. "abort" aborts an empty transaction. PrepareAbort and
+// PrepareCommit return CONCURRENT_TRANSACTIONS for any epoch. The response to EndTxn precedes the markers, so
+// the producer may already have sent its next EndTxn.
+//
+// Versions 0 and 1 detect a retry from the state alone and cannot end an empty transaction.
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { DecisionContext } from '../coordinator-shard.ts';
 import {
@@ -32,11 +35,14 @@ export interface TransactionToEnd {
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly committed: boolean;
-  /** 0 or 2: what the version of the request stands for. */
+  /** 0 or 2, derived from the API version of the request. */
   readonly clientTransactionVersion: number;
 }
 
-/** Answers a ProducerAnswer (with the producer to go on with, from version 2 on), or NO_PRODUCER_ID_AT_HAND. */
+/**
+ * Responds with a ProducerResult, or with NEEDS_PRODUCER_ID. From version 2 on, the result has the ID and
+ * epoch to use next.
+ */
 export function endTransaction(
   state: TransactionState,
   context: DecisionContext,
@@ -76,7 +82,8 @@ function endWithRaise(
   const refuse = (error: ErrorName) => answered(context, refused(error));
   const { status } = transaction;
   if (isPrepared(status)) return refuse('CONCURRENT_TRANSACTIONS');
-  // Only an end of version 2 raises the epoch. Where another has ended the transaction, the epoch before is that of a producer which was fenced.
+  // Only a version 2 end bumps the epoch. After any other end, the previous epoch belongs to a fenced
+  // producer.
   const raisedBefore = transaction.clientTransactionVersion >= EPOCH_BUMP_VERSION;
   const againWithNewId =
     raisedBefore &&
@@ -102,7 +109,7 @@ function endWithRaise(
   return stored(state, context, next, producerAfter(next));
 }
 
-/** The producer that the client goes on with once the end is carried out. */
+/** Returns the producer ID and epoch that the client uses for its next transaction. */
 const producerAfter = ({ producerId, producerEpoch, nextProducerId }: Transaction): ProducerAnswer =>
   nextProducerId === NO_PRODUCER_ID
     ? { error: 'NONE', producerId, producerEpoch }
@@ -111,7 +118,10 @@ const producerAfter = ({ producerId, producerEpoch, nextProducerId }: Transactio
 const isSameEnd = ({ status }: Transaction, committed: boolean): boolean =>
   status === (committed ? 'CompleteCommit' : 'CompleteAbort');
 
-/** Undefined when the epochs are used up and no producer id is at hand. */
+/**
+ * Prepares the end and bumps the epoch. Returns undefined if the epoch is exhausted and no producer ID is
+ * available.
+ */
 function raised(
   state: TransactionState,
   transaction: Transaction,
@@ -125,8 +135,8 @@ function raised(
 }
 
 /**
- * The coordinator itself aborts an open transaction and raises the epoch, so that its producer is heard no more.
- * @returns undefined when a producer id is needed and none is at hand
+ * Aborts an open transaction and bumps the epoch, which fences its producer.
+ * @returns undefined if a new producer ID is needed and none is available
  */
 export const fence = (
   state: TransactionState,

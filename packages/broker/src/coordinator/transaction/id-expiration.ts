@@ -1,6 +1,8 @@
-// Transactional ids that nobody has used for `transactional.id.expiration.ms` are forgotten, so that ids which were made up once do not stay for ever;
-// sooner when there is no room for more: first those that never had a transaction, then those that are silent for longer than the average. Never one whose
-// transaction is open. A producer whose id was forgotten is told INVALID_PRODUCER_ID_MAPPING, and begins anew; nothing that it has committed changes.
+// Expires transactional IDs that have been unused for `transactional.id.expiration.ms`.
+//
+// Under memory pressure, IDs are evicted earlier: first those that never had a transaction, then those that
+// have been idle for longer than average. An ID with an open transaction is never removed. A producer whose
+// ID was removed gets INVALID_PRODUCER_ID_MAPPING and must reinitialize. Its committed data is not affected.
 import type { DecisionContext } from '../coordinator-shard.ts';
 import type { CoordinatorRecord } from '../coordinator-log.ts';
 import type { Transaction } from './transaction.ts';
@@ -9,7 +11,7 @@ import { transactionTombstone } from './transaction-records.ts';
 import type { TransactionDecision, TransactionState } from './transaction-state.ts';
 import { isComplete } from './transaction-status.ts';
 
-/** Forgotten by one decision, which holds up the event loop. */
+/** Limits how long one eviction blocks the event loop. */
 const MAX_FORGOTTEN_AT_ONCE = 500;
 
 export function expireIds(state: TransactionState, context: DecisionContext): TransactionDecision {
@@ -24,7 +26,10 @@ export function expireIds(state: TransactionState, context: DecisionContext): Tr
   };
 }
 
-/** Forgets silent ids until all of this partition take no more than `enoughBytes`, or some of them. Answers how many. */
+/**
+ * Evicts idle IDs until the shard uses at most `targetBytes`, or until MAX_EVICTIONS_PER_DECISION. Responds
+ * with the number evicted.
+ */
 export function forgetSilent(
   state: TransactionState,
   context: DecisionContext,
@@ -53,6 +58,6 @@ export function forgetSilent(
 
 const isSilent = ({ status }: Transaction): boolean => status === 'Empty' || isComplete(status);
 
-/** It was given to a producer once, which has not begun a transaction. */
+/** Whether the ID was initialized once and never began a transaction. */
 const isUnused = ({ status, producerEpoch }: Transaction): boolean =>
   status === 'Empty' && producerEpoch === 0;

@@ -1,4 +1,8 @@
-// InitProducerId with a transactional id: gives the caller a producer, fences whoever had one by that id before, and aborts what that one left open.
+// The decisions for InitProducerId, AddPartitionsToTxn, transaction completion and the describe and list
+// APIs.
+//
+// InitProducerId with a transactional ID returns a producer ID and epoch. It fences the previous producer of
+// that ID and aborts its open transaction.
 import type { DecisionContext } from '../coordinator-shard.ts';
 import { fence } from './end-transaction.ts';
 import {
@@ -18,16 +22,16 @@ import { raiseEpoch, replaceProducerId } from './transaction-transitions.ts';
 export interface ProducerToInit {
   readonly transactionalId: string;
   readonly timeoutMs: number;
-  /** The producer that goes on after an error (KIP-360). */
+  /** The current ID and epoch of a producer that is recovering from an error (KIP-360). */
   readonly expected: { readonly producerId: number; readonly producerEpoch: number } | undefined;
-  /** Its transactions are parts of others, and never run out of time (KIP-939). */
+  /** True if an external coordinator drives the transactions, which then never time out (KIP-939). */
   readonly twoPhaseCommit: boolean;
 }
 
 export const isValidTimeout = (timeoutMs: number, { maxTimeoutMs }: TransactionSettings): boolean =>
   timeoutMs > 0 && timeoutMs <= maxTimeoutMs;
 
-/** Answers a ProducerAnswer, or NO_PRODUCER_ID_AT_HAND. */
+/** Responds with a ProducerResult, or with NEEDS_PRODUCER_ID. */
 export function initProducerId(
   state: TransactionState,
   context: DecisionContext,
@@ -47,7 +51,7 @@ export function initProducerId(
     return answered(context, refused('PRODUCER_FENCED'));
   if (isPrepared(known.status)) return answered(context, refused('CONCURRENT_TRANSACTIONS'));
   if (known.status === 'Ongoing') {
-    // The epoch raised here is given to nobody: the client comes again, and gets the one after.
+    // No producer gets this epoch. The client retries and gets the next one.
     const aborted = fence(state, known, context.nowMs);
     return aborted === undefined
       ? answered(context, NO_PRODUCER_ID_AT_HAND)
@@ -62,7 +66,7 @@ export function initProducerId(
   return given(state, context, replaced);
 }
 
-/** Whether the id is the producer's still, as far as its producer id goes: the current one, or the one before when its last epoch was replaced. */
+/** Whether the producer ID is the current one, or the previous one with an exhausted epoch. */
 function mayGoOn(
   known: Transaction,
   { producerId, producerEpoch }: { readonly producerId: number; readonly producerEpoch: number },

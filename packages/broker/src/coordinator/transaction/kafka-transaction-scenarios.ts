@@ -1,9 +1,12 @@
-// Tells the stories of transaction-scenarios.ts to a broker behind a socket and prints how they come out, in the form of the golden file:
+// Runs the transaction scenarios against a real broker and prints the transcripts in golden file format:
 //
-//   node kafka-transaction-scenarios.ts HOST:PORT [part of a name]
+//   node kafka-transaction-scenarios.ts HOST:PORT [name filter]
 //
-// The broker needs topics `orders` and `payments` with 3 partitions, a `__transaction_state`, and SCENARIO_SETTINGS:
-//   transaction.max.timeout.ms=60000 transaction.abort.timed.out.transaction.cleanup.interval.ms=100 unstable.api.versions.enable=true
+// The broker needs `__transaction_state`, the topics `orders` and `payments` with 3 partitions each, and
+// SCENARIO_CONFIG:
+//
+//   transaction.max.timeout.ms=60000 transaction.abort.timed.out.transaction.cleanup.interval.ms=100
+//   unstable.api.versions.enable=true
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   addOffsetsToTxnRequest,
@@ -32,7 +35,7 @@ import { SCENARIOS } from './transaction-scenarios.ts';
 import { TransactionTranscript } from './transaction-transcript.ts';
 import type { AnyTransactionCoordinator, Producer } from './transaction-transcript.ts';
 
-/** How long a real broker is given to write markers. */
+/** How long to wait for a real broker to write markers. */
 const QUIET_MS = 300;
 
 const [address = '127.0.0.1:9092', part = ''] = process.argv.slice(2);

@@ -1,4 +1,4 @@
-// Markers on their way: gathered by broker, tried again until they are written, given up by nobody but their owner.
+// Tests batching, retries and cancellation of transaction markers.
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 import { test } from 'node:test';

@@ -1,18 +1,21 @@
-// Writes the markers of decided transactions to the leaders of their partitions (WriteTxnMarkers), again and again until each is durable.
+// Sends the markers of prepared transactions to the partition leaders (WriteTxnMarkers), and retries until
+// each marker is durable.
 //
-//   send --> by leader --> queue of the broker --one request at a time--> durable ---------------------------> all are: written()
+//   send --> find leader --> per-broker queue --one request at a time--> durable --> all done: onWritten()
 //              ^  |                                  |
-//              |  | no leader                        | no answer, or an error
-//              +--+--------- later, with back-off <--+
+//              |  | no leader                        | error or no response
+//              +--+------- retry with backoff <------+
 //
-// While a request is under way the markers of other transactions for the same broker gather, and go with the next: a thousand transactions a second
-// are a few requests.
+// While a request is in flight, markers for the same broker are batched into the next one. A thousand
+// transactions per second therefore need only a few requests.
 //
-// Must stay true:
-//   - a marker counts as written only when the partition's leader says so, or when the metadata, which is durable, have the topic no longer. A
-//     partition without a leader, a broker that cannot be reached, one that does not know the partition yet: none of these is an end (KAFKA-20734);
-//   - there is no last attempt: who decided owes the markers until they are written or somebody else leads the transaction's coordinator;
-//   - one transaction has one entry in a request: answers are told apart by producer id.
+// Invariants:
+// - A marker is written only if the partition leader confirms it or the durable metadata shows that the topic
+//   is deleted. A missing leader, an unreachable broker or a broker that does not know the partition yet all
+//   cause a retry (KAFKA-20734).
+// - Retries are unlimited. They stop only when the markers are written or the coordinator moves to another
+//   broker.
+// - A request has at most one entry per producer ID, because responses are matched by producer ID.
 import assert from 'node:assert/strict';
 import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
 import type {
@@ -25,30 +28,30 @@ import { DeadlineQueue } from '../deadline-queue.ts';
 import { EarliestTimer } from '../earliest-timer.ts';
 import type { Transaction } from './transaction.ts';
 
-/** Partitions in one request, beyond which further transactions wait for the next. */
+/** Further transactions wait for the next request. */
 const MAX_PARTITIONS_PER_REQUEST = 10_000;
-/** How long until a marker that was not written is tried again: doubled each time, up to the maximum, more or less a fifth. */
+/** Exponential backoff between attempts, with ±20% jitter. */
 const RETRY_BACKOFF_MS = 20;
 const RETRY_BACKOFF_MAX_MS = 1_000;
 const RETRY_JITTER = 0.2;
-/** Attempts after which a marker that still cannot be written is worth a line in the log; and every so many more. */
+/** `onDelay` is called each time a marker has failed this many more attempts. */
 const ATTEMPTS_PER_WARNING = 30;
 
-/** Who leads a partition. */
+/** The result of a partition leader lookup. */
 export type MarkerLeader =
   | { readonly kind: 'leader'; readonly brokerId: number }
-  /** For now nobody. */
+  /** The partition currently has no leader. */
   | { readonly kind: 'none' }
-  /** The topic is deleted, or never had the partition. */
+  /** The topic is deleted or does not have the partition. */
   | { readonly kind: 'gone' };
 
 export interface MarkerSenderOptions {
   readonly clock: Clock;
   readonly random: Random;
   leaderOf(topic: string, partition: number): MarkerLeader;
-  /** Asks a broker, this one included. Rejects when there is no answer. */
+  /** Sends the request to a broker, which may be this one. Rejects if there is no response. */
   writeTxnMarkers(brokerId: number, request: WriteTxnMarkersRequest): Promise<WriteTxnMarkersResponse>;
-  /** A marker is still not written after many attempts. */
+  /** Called when a marker is still not written after many attempts. */
   readonly onDelay: (delay: MarkerDelay) => void;
 }
 
@@ -57,14 +60,14 @@ export interface MarkerDelay {
   readonly topic: string;
   readonly partition: number;
   readonly attempts: number;
-  /** What the last attempt failed with. */
+  /** The error of the last attempt. */
   readonly reason: string;
 }
 
 export interface MarkersToSend {
-  /** Whose they are; see `forget`. */
+  /** The key for `cancel`. */
   readonly owner: object;
-  /** As it was decided. */
+  /** The transaction in its prepared state. */
   readonly transaction: Transaction;
   readonly coordinatorEpoch: number;
   /** Called once, when every marker is durable. */
@@ -72,12 +75,12 @@ export interface MarkersToSend {
 }
 
 interface Job extends MarkersToSend {
-  /** Partitions whose marker is not durable yet. */
+  /** The number of partitions whose marker is not yet durable. */
   missing: number;
   forgotten: boolean;
 }
 
-/** Markers of one transaction that go the same way. */
+/** The markers of one transaction that are sent or retried together. */
 interface Piece {
   readonly job: Job;
   readonly partitions: readonly TopicPartition[];
@@ -107,7 +110,7 @@ export class MarkerSender {
     this.#timer = new EarliestTimer(options.clock, () => this.#retry());
   }
 
-  /** Transactions whose markers are not all written. */
+  /** The number of transactions with unwritten markers. */
   get pending(): number {
     let pending = 0;
     for (const jobs of this.#jobs.values()) pending += jobs.size;
@@ -127,7 +130,7 @@ export class MarkerSender {
     else this.#route({ job, partitions, attempts: 0 });
   }
 
-  /** Gives up the markers of an owner, who is not their coordinator any longer. */
+  /** Abandons an owner's markers, after it has stopped being their coordinator. */
   forget(owner: object): void {
     for (const job of this.#jobs.get(owner) ?? []) job.forgotten = true;
     this.#jobs.delete(owner);
@@ -139,7 +142,7 @@ export class MarkerSender {
     this.#timer.cancel();
   }
 
-  /** Puts each marker into the queue of the broker that leads its partition now. */
+  /** Queues each marker for the current leader of its partition. */
   #route({ job, partitions, attempts }: Piece): void {
     const byBroker = new Map<number, TopicPartition[]>();
     const leaderless: TopicPartition[] = [];
@@ -169,7 +172,7 @@ export class MarkerSender {
     return queue;
   }
 
-  /** Sends what waits for the broker, unless a request is under way. */
+  /** Sends the broker's queued markers, unless a request is in flight. */
   #flush(brokerId: number): void {
     const queue = this.#queueOf(brokerId);
     if (queue.underWay || this.#closed) return;
@@ -265,11 +268,17 @@ export class MarkerSender {
   }
 }
 
-/** INVALID_PRODUCER_EPOCH: the partition has heard of a later epoch of the producer, so that nothing of this transaction is open there. */
+/**
+ * INVALID_PRODUCER_EPOCH means that the partition has seen a later producer epoch, so the transaction is not
+ * open there.
+ */
 const isWritten = (code: number): boolean =>
   code === ErrorCode.NONE || code === ErrorCode.INVALID_PRODUCER_EPOCH;
 
-/** What fits into one request; at least one piece. Of two transactions of one producer id, which a coordinator that was replaced may have left, the later waits. */
+/**
+ * Dequeues as many batches as fit in one request, and at least one. After a coordinator change, two
+ * transactions can have the same producer ID. The later one then waits for the next request.
+ */
 function takePieces(queue: BrokerQueue): Piece[] {
   const taken: Piece[] = [];
   const left: Piece[] = [];

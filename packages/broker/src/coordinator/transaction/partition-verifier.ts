@@ -1,6 +1,7 @@
-// Before a partition takes the first batch of a transaction it asks the transaction's coordinator: an older client has told the coordinator of the
-// partition itself, which is verified; a newer one (Produce 12, TxnOffsetCommit 5 and later) relies on the broker to add it (KIP-890). So no partition
-// ever holds an open transaction that its coordinator does not know of, and none can hang.
+// Before a partition accepts the first batch of a transaction, it checks with the transaction coordinator.
+// For older clients, which add partitions themselves, it verifies that they did. For newer clients (Produce
+// v12, TxnOffsetCommit v5), it adds the partition (KIP-890). This prevents hanging transactions that the
+// coordinator does not know about.
 import type { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 
 export interface TransactionPartition {
@@ -13,9 +14,12 @@ export interface TransactionPartition {
 
 export interface PartitionVerifier {
   /**
-   * `verify`: is the partition part of the producer's ongoing transaction? `add`: make it so, durably.
-   * Resolves to NONE, or to the error that the client gets in its produce or commit answer; never rejects. Retriable trouble (the coordinator loads, or is
-   * elsewhere, or cannot be reached) is NOT_ENOUGH_REPLICAS for `verify` and for produce, as in Kafka: every client tries that again.
+   * In `verify` mode, checks that the partition is in the producer's ongoing transaction. In `add` mode, adds
+   * it durably.
+   *
+   * Resolves with NONE or with the error for the client's response. Never rejects. If the coordinator is
+   * loading, has moved or is unreachable, the result is NOT_ENOUGH_REPLICAS, which all clients retry (as in
+   * Kafka).
    */
   ask(partition: TransactionPartition, mode: 'verify' | 'add'): Promise<ErrorCode>;
 }

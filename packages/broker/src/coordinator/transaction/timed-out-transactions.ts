@@ -1,10 +1,13 @@
-// A transaction that outlives its time-out is aborted, and its producer fenced: readers of committed records must not wait for ever for a
-// producer that is gone. They are looked for every `transaction.abort.timed.out.transaction.cleanup.interval.ms`, while any is open.
 import type { DecisionContext } from '../coordinator-shard.ts';
 import { fence } from './end-transaction.ts';
 import { stored } from './transaction-decision.ts';
 import type { TransactionDecision, TransactionState } from './transaction-state.ts';
 
+/**
+ * Aborts transactions that have exceeded their timeout and fences their producers, so that read_committed
+ * consumers are not blocked forever. Runs every `transaction.abort.timed.out.transaction.cleanup.interval.ms`
+ * while any transaction is open.
+ */
 export function abortTimedOut(state: TransactionState, context: DecisionContext): TransactionDecision {
   const { abortTimedOutIntervalMs, retryDelayMs } = state.environment.settings;
   const aborts: TransactionDecision[] = [];
@@ -12,7 +15,7 @@ export function abortTimedOut(state: TransactionState, context: DecisionContext)
   for (const transaction of state.transactions()) {
     if (transaction.deadlineMs === undefined || transaction.deadlineMs > context.monotonicMs) continue;
     const aborted = fence(state, transaction, context.nowMs);
-    // Its next producer id is not at hand yet.
+    // No new producer ID is available yet, so retry sooner.
     if (aborted === undefined) delayMs = Math.min(delayMs, retryDelayMs);
     else aborts.push(stored(state, context, aborted));
   }
@@ -20,7 +23,7 @@ export function abortTimedOut(state: TransactionState, context: DecisionContext)
     records: [],
     changes: [{ kind: 'timeouts-checked', nextCheckMs: context.monotonicMs + delayMs }],
     replies: [],
-    // No transaction has to do with another; each that is decided needs its markers.
+    // The aborts are independent. Each one that is stored needs its markers, even if another fails.
     parts: aborts,
   };
 }

@@ -1,4 +1,4 @@
-// DescribeTransactions and ListTransactions in the versions of the wire.
+// Handles DescribeTransactions and ListTransactions.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newTransactionState,
@@ -60,7 +60,7 @@ async function describe(shards: TransactionShards, transactionalId: string): Pro
   });
 }
 
-/** @param pause asked between ids that are compared with a pattern, so that others get in between */
+/** @param pause called between pattern matches to yield to the event loop */
 export async function handleListTransactions(
   shards: TransactionShards,
   request: ListTransactionsRequest,

@@ -1,4 +1,5 @@
-// What the stories of transaction-scenarios.ts cannot tell of a real Kafka: what is durable when, markers that are held up, restarts, time.
+// Tests what the golden scenarios cannot check against Apache Kafka: durability, delayed markers, restarts
+// and timeouts.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
@@ -13,7 +14,7 @@ async function open(settings: Partial<TransactionSettings> = {}) {
   return { world, t };
 }
 
-/** With an open transaction of `a` in two partitions. */
+/** Sets up an open transaction of producer `a` in two partitions. */
 async function begun(settings: Partial<TransactionSettings> = {}) {
   const told = await open(settings);
   await told.t.init('a');
@@ -140,7 +141,7 @@ void test('a restart resumes what is decided, in the next epoch of the coordinat
   world.writeMarker = () => Promise.reject(new Error('cut off'));
   await t.commit('a');
   world.writeMarker = () => ErrorCode.NONE;
-  // Nobody leads the partitions yet, as it may be after a restart of everything (KAFKA-20734).
+  // The partitions have no leaders yet, as after a full cluster restart (KAFKA-20734).
   world.leaderOf = () => -1;
   await world.restart();
   await world.advance(60_000);
@@ -298,7 +299,7 @@ void test('a transaction whose end does not fit into the log does not keep other
     await t.init(name, { transactionalId: name, timeout: 5_000 });
     await t.add(name, partitions, { version: 5, transactionalId: name });
   }
-  // Somebody has lowered `max.message.bytes` of __transaction_state.
+  // Simulate a lowered `max.message.bytes` on __transaction_state.
   world.log.maxBatchBytes = 250;
   await world.advance(6_000);
   assert.deepEqual(

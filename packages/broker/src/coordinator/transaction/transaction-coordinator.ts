@@ -1,10 +1,11 @@
-// The transaction coordinator as the rest of the broker sees it: one method for each API, and what it has to be told of partitions.
+// The entry point of the transaction coordinator. It has one method per API, and callbacks for leadership
+// changes.
 //
-//   request --> transaction-requests, transaction-admin-requests              versions of the wire
-//           --> TransactionShards                                             which partition of `__transaction_state`
-//           --> CoordinatorShard                                              decide, append, apply, answer once durable
-//           --> init-producer-id.ts, add-partitions.ts, end-transaction.ts    pure decisions on TransactionState
-//           --> MarkerSender                                                  what was decided, written to every partition
+//   request --> *-requests.ts          converts between wire versions and internal types
+//           --> TransactionShards      routes to a partition of `__transaction_state`
+//           --> CoordinatorRuntime     decides, appends, applies and responds once durable
+//           --> decision functions     pure functions over TransactionStateManager
+//           --> MarkerSender           writes the outcome to every partition of the transaction
 import type {
   AddOffsetsToTxnRequest,
   AddOffsetsToTxnResponse,
@@ -48,7 +49,7 @@ export interface TransactionCoordinatorOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly settings: TransactionSettings;
-  /** Partitions of `__transaction_state`. */
+  /** Returns the partition count of `__transaction_state`. */
   partitions(): number;
   /** The finalized level of the feature `transaction.version`. */
   transactionVersion(): number;
@@ -57,16 +58,19 @@ export interface TransactionCoordinatorOptions {
   readonly leaderOf: MarkerSenderOptions['leaderOf'];
   readonly writeTxnMarkers: MarkerSenderOptions['writeTxnMarkers'];
   readonly onMarkerDelay: (delay: MarkerDelay) => void;
-  /** Told of failures that no client is. */
+  /** Called for failures that belong to no request. */
   readonly onError: (error: unknown) => void;
 }
 
-/** The version of the request that is answered. */
+/** The API version of a request. */
 export interface RequestVersion {
   readonly apiVersion: number;
 }
 
-/** Coordinates the transactions whose partitions of `__transaction_state` this broker leads. Every Kafka outcome is in the response; a rejection is a defect. */
+/**
+ * Coordinates the transactions whose `__transaction_state` partitions this broker leads. Kafka errors are
+ * returned in the response. A rejected promise indicates a bug.
+ */
 export class TransactionCoordinator {
   readonly #markers: MarkerSender;
   readonly #shards: TransactionShards;
@@ -94,31 +98,31 @@ export class TransactionCoordinator {
     this.#requests = { shards: this.#shards, settings, catalog, producerIds, onError };
   }
 
-  /** Transactions that are decided and whose markers are not all durable. */
+  /** The number of prepared transactions whose markers are not all durable. */
   get pendingMarkers(): number {
     return this.#markers.pending;
   }
 
-  /** The partition of `__transaction_state` that keeps the id: its leader is the coordinator (FindCoordinator). */
+  /** Returns the ID's partition of `__transaction_state`. Its leader is the ID's coordinator. */
   partitionFor(transactionalId: string): number {
     return this.#shards.partitionFor(transactionalId);
   }
 
   /**
-   * This broker leads a partition of `__transaction_state`: reads its transactions from the log and resumes those that are decided. Until the promise
-   * resolves they are answered COORDINATOR_LOAD_IN_PROGRESS; when it rejects (the log could not be read) NOT_COORDINATOR, until led again in a
-   * higher epoch.
+   * Loads a partition of `__transaction_state` after this broker becomes its leader, and resumes its prepared
+   * transactions. Until the promise resolves, requests may fail with COORDINATOR_LOAD_IN_PROGRESS. If it
+   * rejects, they fail with NOT_COORDINATOR until the broker is elected again with a higher epoch.
    */
   onLeader(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
     return this.#shards.lead(partition, epoch, log);
   }
 
-  /** This broker leads the partition no longer: whoever waits is answered NOT_COORDINATOR. */
+  /** Unloads a partition that this broker no longer leads. Pending requests fail with NOT_COORDINATOR. */
   onResigned(partition: number): void {
     this.#shards.resign(partition);
   }
 
-  /** Producers without transactions too. */
+  /** Also serves idempotent producers, which have no transactional ID. */
   initProducerId(
     request: InitProducerIdRequest,
     { apiVersion }: RequestVersion,
@@ -156,7 +160,7 @@ export class TransactionCoordinator {
     return handleListTransactions(this.#shards, request, pause);
   }
 
-  /** Ends all coordination; whoever waits is answered NOT_COORDINATOR. */
+  /** Unloads all shards and stops sending markers. Pending requests fail with NOT_COORDINATOR. */
   close(): void {
     this.#shards.close();
     this.#markers.close();

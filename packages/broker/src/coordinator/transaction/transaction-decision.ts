@@ -1,18 +1,20 @@
-// The two forms that nearly every decision about a transaction has: an answer, or the transaction's next value with an answer.
 import type { DecisionContext } from '../coordinator-shard.ts';
 import { NO_TIMEOUT, type Transaction } from './transaction.ts';
 import { transactionRecord } from './transaction-records.ts';
 import type { MarkersNeeded, TransactionDecision, TransactionState } from './transaction-state.ts';
 import { isPrepared } from './transaction-status.ts';
 
-/** Answers the request, and nothing else. */
+/** Creates a decision that responds to the current request and changes nothing. */
 export const answered = (context: DecisionContext, answer: unknown): TransactionDecision => ({
   records: [],
   changes: [],
   replies: [{ to: context.reply, answer }],
 });
 
-/** The transaction becomes `next`; a decision has its markers sent. */
+/**
+ * Creates a decision that stores `next`. If `next` is prepared, its markers are sent once the record is
+ * durable.
+ */
 export function stored(
   state: TransactionState,
   context: DecisionContext,

@@ -1,8 +1,12 @@
-// Who waits for a transaction to end. A producer that begins its next transaction right after a commit comes before the markers of the last one are
-// durable, a few milliseconds too early. It would be told CONCURRENT_TRANSACTIONS and try again after its own back-off, 20 to 100 ms later. So its
-// request is kept until the end has been decided, and decided again then.
+// Lets a request wait for the previous transaction of its ID to complete.
 //
-// Must stay true: nobody waits longer than he said; who waits is told of the first end that comes, and looks for himself what it means.
+// A producer that starts a transaction right after a commit arrives a few milliseconds before the markers are
+// durable. CONCURRENT_TRANSACTIONS would cost it a backoff of 20 to 100 ms, so the coordinator holds the
+// request and decides it again after completion.
+//
+// Invariants:
+// - No caller waits longer than its timeout.
+// - A waiter is woken by the first completion and must check the state itself.
 import type { Clock } from '@moldau/runtime';
 
 export class TransactionEnds {
@@ -13,7 +17,7 @@ export class TransactionEnds {
     this.#clock = clock;
   }
 
-  /** Resolves to whether a transaction of the id ended within `waitMs`. */
+  /** Resolves with true if a transaction of the ID completes within `waitMs`. */
   next(transactionalId: string, waitMs: number): Promise<boolean> {
     if (waitMs <= 0) return Promise.resolve(false);
     return new Promise((resolve) => {
@@ -32,7 +36,9 @@ export class TransactionEnds {
     });
   }
 
-  /** A transaction of the id has ended, or this broker has nothing more to do with it. */
+  /**
+   * Wakes the ID's waiters, because its transaction has completed or this broker no longer coordinates it.
+   */
   ended(transactionalId: string): void {
     const waiting = this.#waiting.get(transactionalId);
     if (waiting === undefined) return;

@@ -1,12 +1,13 @@
-// What a transactional id takes in memory with the partitions of its transaction, as an estimate: an id may have 32 KB, a transaction any partitions.
 import type { Transaction } from './transaction.ts';
 
 const TRANSACTION_BYTES = 600;
-/** The set of the partitions of one topic. */
+/** Estimated size of one topic's partition set. */
 const TOPIC_BYTES = 240;
 const PARTITION_BYTES = 30;
 
-/** What an id takes in memory, as an estimate. */
+/**
+ * Estimates the memory used by a transactional ID, which can be 32 KB long and have any number of partitions.
+ */
 export function transactionBytes(transaction: Transaction | undefined): number {
   if (transaction === undefined) return 0;
   let bytes = TRANSACTION_BYTES + transaction.transactionalId.length;

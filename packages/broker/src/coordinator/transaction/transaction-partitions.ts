@@ -1,10 +1,9 @@
-// The partitions that a transaction has written to, as an immutable set: partition numbers by topic, in the order in which they came.
-
+/** The immutable set of a transaction's partitions, by topic, in insertion order. */
 export type TransactionPartitions = ReadonlyMap<string, ReadonlySet<number>>;
 
 export const NO_PARTITIONS: TransactionPartitions = new Map();
 
-/** Partitions of topics as requests have them. */
+/** A topic's partitions, in the form that requests use. */
 export interface TopicOfPartitions {
   readonly name: string;
   readonly partitions: readonly number[];
@@ -13,7 +12,7 @@ export interface TopicOfPartitions {
 export const hasPartition = (partitions: TransactionPartitions, topic: string, partition: number): boolean =>
   partitions.get(topic)?.has(partition) === true;
 
-/** Whether all of `added` are among the partitions already. */
+/** Whether `partitions` already contains all of `added`. */
 export const hasAll = (partitions: TransactionPartitions, added: readonly TopicOfPartitions[]): boolean =>
   added.every((topic) =>
     topic.partitions.every((partition) => hasPartition(partitions, topic.name, partition)),

@@ -1,12 +1,13 @@
-// Whatever producers ask for, in whatever order, while appends settle or are discarded, markers get through or do not, time passes and the process is
-// restarted:
+// Property test for the transaction coordinator. For any sequence of requests, flushes, discards, marker
+// failures, timeouts and restarts:
 //
-//   - a producer that was fenced never succeeds again;
-//   - a decision is followed by its own end and nothing else, and its end only once every marker is written;
-//   - no marker contradicts the decision, and none is sent before that is durable;
-//   - what is answered is durable;
-//   - what a restart reads is what there was;
-//   - everything is answered, and once partitions take markers again nothing stays decided for ever.
+// - A fenced producer never succeeds again.
+// - A Prepare record is followed only by the matching Complete record, and only after all markers are
+//   written.
+// - Markers match the Prepare record and are sent only after it is durable.
+// - A successful response reflects durable state.
+// - A restart restores the same state.
+// - Every request gets a response. Once partitions accept markers, no transaction stays prepared.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -100,22 +101,22 @@ interface Held {
   readonly transactionalId: string;
   readonly producerId: number;
   readonly producerEpoch: number;
-  /** Which InitProducerId, in the order of their answers, it goes back to. */
+  /** Identifies the InitProducerId response, in order of arrival, that created this producer. */
   readonly generation: number;
 }
 
-/** What is checked as it happens. */
+/** Sends requests and checks the invariants on every record, marker and response. */
 class Witness {
   readonly #world: TransactionWorld;
   readonly #held = new Map<number, Held>();
-  /** The newest generation that was given out, by transactional id. */
+  /** The latest generation issued, by transactional ID. */
   readonly #generations = new Map<string, number>();
   #nextGeneration = 1;
-  /** Partitions by transaction. */
+  /** The partitions that have received a marker, by transaction. */
   readonly #written = new Map<string, Set<string>>();
-  /** Requests without an answer. */
+  /** The number of requests without a response. */
   pending = 0;
-  /** What was seen in an answer and must not be. */
+  /** Invariant violations found so far. */
   readonly violations: unknown[] = [];
   mode: MarkerMode = 'written';
 
@@ -126,7 +127,7 @@ class Witness {
     this.watch(world.log);
   }
 
-  /** Looks at every record as it is appended. */
+  /** Checks every record as it is appended. */
   watch(log: MemoryCoordinatorLog): void {
     const append = log.append.bind(log);
     log.append = (records, ...rest) => {
@@ -150,7 +151,7 @@ class Witness {
     } else assert(after === undefined || !isComplete(after.status), 'an end comes behind its decision');
     if (after !== undefined) return;
     assert.notEqual(before.status, 'Ongoing');
-    // An id that was forgotten is anybody's.
+    // Any producer may claim an expired ID.
     this.#generations.delete(read.transactionalId);
   }
 
@@ -165,7 +166,7 @@ class Witness {
       'no marker contradicts the decision',
     );
     if (this.mode === 'refused' || decided === undefined) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
-    // It may be there though nobody hears of it.
+    // The coordinator cannot know whether the marker was written.
     if (this.mode === 'unanswered') return Promise.reject(new Error('cut off'));
     const key = nameOf(decided);
     this.#written.set(key, (this.#written.get(key) ?? new Set()).add(`${marker.topic}-${marker.partition}`));
@@ -199,10 +200,10 @@ class Witness {
           ),
           'what is answered is durable',
         );
-        // With another producer id the id had been forgotten, and begins anew.
+        // A different producer ID means that the transactional ID had expired and was recreated.
         const generation = goesOn?.producerId === producerId ? goesOn.generation : this.#nextGeneration++;
         const newestGeneration = Math.max(generation, this.#generations.get(transactionalId) ?? 0);
-        // It may have been forgotten while the answer was on its way.
+        // The ID may have expired while the response was in flight.
         if (newest(this.#world.log.records, transactionalId) !== undefined)
           this.#generations.set(transactionalId, newestGeneration);
         this.#held.set(slot, { transactionalId, producerId, producerEpoch, generation });
@@ -280,7 +281,7 @@ class Witness {
   }
 }
 
-/** No two transactions begin at the same time in these stories. */
+/** Identifies a transaction. No two transactions start at the same time in this test. */
 const nameOf = ({ producerId, producerEpoch, startMs }: Transaction): string =>
   `${producerId}/${producerEpoch}/${startMs}`;
 
@@ -307,7 +308,7 @@ async function describe(world: TransactionWorld): Promise<unknown> {
   void world.coordinator
     .describeTransactions(request)
     .then(({ transactionStates }) => answers.push(transactionStates));
-  // What markers bring about is appended meanwhile, and the answer waits for it.
+  // The response also waits for records that completed markers append in the meantime.
   while (answers.length === 0) await world.durable();
   return answers[0];
 }
@@ -336,7 +337,7 @@ async function take(world: TransactionWorld, witness: Witness, next: Step): Prom
       break;
     case 'resign':
       world.coordinator.onResigned(0);
-      // Whoever leads next finds the log without what was not durable.
+      // The next leader finds only the durable records.
       world.log.discard();
       await world.lead();
       break;
@@ -364,7 +365,7 @@ void test('whatever happens, a decision holds and the fenced stay fenced', async
 
         await world.durable();
         assert.equal(witness.pending, 0, 'everything is answered');
-        // Partitions take markers again, with or without a new process.
+        // Let partitions accept markers again, optionally after a restart.
         witness.mode = 'written';
         if (restarted) {
           await world.restart();

@@ -61,7 +61,7 @@ void test('under transaction.version 0 the record is that of Kafka before KIP-89
 });
 
 void test("bytes are Kafka's", () => {
-  // As Kafka 4.3.1 writes it: tagged fields that have their default are left out.
+  // Expected bytes come from Kafka 4.3.1, which omits tagged fields that have their default value.
   const transaction: Transaction = {
     transactionalId: 'x',
     producerId: 5,
@@ -94,7 +94,7 @@ void test("bytes are Kafka's", () => {
       '00000002' +
       '00' +
       '0000000000000009' + // last update
-      '0000000000000007' + // begin
+      '0000000000000007' + // start time
       '02' + // two tagged fields
       '00' +
       '08' +

@@ -1,10 +1,10 @@
-// The records of transactions in `__transaction_state`, in Kafka's own layouts, so that Kafka's tools read them and Kafka's own partitions can be
-// taken over:
+// Encodes and decodes the records of `__transaction_state`. They use Kafka's formats, so Kafka's tools can
+// read them and Kafka's partitions can be imported.
 //
-//   key    version int16 (0) | transactional id
-//   value  version int16     | TransactionLogValue       0 while `transaction.version` is 0, otherwise 1
+//   key     version int16 (0) | transactional ID
+//   value   version int16     | TransactionLogValue     version 0 if `transaction.version` is 0, else 1
 //
-// A null value: the id is forgotten. Keys of other versions belong to nobody that is known and are left alone.
+// A null value is a tombstone. Records with other key versions are ignored.
 import type { Codec } from '@moldau/protocol/codec.ts';
 import {
   newTransactionLogValue,
@@ -23,7 +23,7 @@ const KEY_VERSION = 0;
 const INITIAL_BYTES = 128;
 
 export type TransactionRecord =
-  /** The id has become this; undefined: it is forgotten. */
+  /** `transaction` is undefined for a tombstone. */
   | {
       readonly kind: 'transaction';
       readonly transactionalId: string;
@@ -72,14 +72,14 @@ function valueOf(transaction: Transaction, transactionVersion: number): Transact
         : [...partitions].map(([topic, numbers]) => ({ topic, partitionIds: [...numbers] })),
     transactionLastUpdateTimestampMs: transaction.lastUpdateMs,
     transactionStartTimestampMs: transaction.startMs,
-    // What version 0 cannot say is lost with it, as in Kafka.
+    // As in Kafka, version 0 does not store these fields.
     ...(transactionVersion >= 1 ? { previousProducerId, nextProducerId, clientTransactionVersion } : {}),
   });
 }
 
 /**
- * Reads a record.
- * @throws DecodeError when the bytes are not what their version says
+ * Decodes a record.
+ * @throws DecodeError if the record is malformed
  */
 export function readTransactionRecord(record: CoordinatorRecord): TransactionRecord {
   const key = new Reader(record.key);
@@ -94,7 +94,7 @@ export function readTransactionRecord(record: CoordinatorRecord): TransactionRec
 
 function transactionOf(transactionalId: string, value: TransactionLogValue): Transaction {
   const status = TRANSACTION_STATUSES[value.transactionStatus];
-  // Taking it for anything else could undo a decision.
+  // Guessing a state could undo a commit or an abort.
   if (status === undefined)
     throw new DecodeError(
       'transactionStatus',

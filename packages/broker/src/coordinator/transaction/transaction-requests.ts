@@ -1,4 +1,4 @@
-// The requests of transactions in the versions of the wire: which decision each asks for, and how its outcome is answered.
+// Handles the transaction APIs. Validates requests and converts between wire versions and internal types.
 import { ErrorCode, type ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type {
   AddOffsetsToTxnRequest,
@@ -35,26 +35,29 @@ import type { TransactionSettings } from './transaction-settings.ts';
 import { unanswered } from '../unanswered.ts';
 import type { Decide, TransactionShards } from './transaction-shards.ts';
 
-/** Versions from which clients know PRODUCER_FENCED; before, they are told INVALID_PRODUCER_EPOCH, which stops them just as well. */
+/**
+ * The first versions that support PRODUCER_FENCED. Older ones get INVALID_PRODUCER_EPOCH, which is also
+ * fatal.
+ */
 const FENCED_SINCE = { initProducerId: 4, addPartitions: 2, addOffsets: 2, endTxn: 2 } as const;
-/** From this version on brokers ask, for many transactions at once. */
+/** From this version on, AddPartitionsToTxn is sent by brokers and can contain several transactions. */
 const BROKERS_ADD_SINCE = 4;
-/** From this version on the end of a transaction raises the epoch (KIP-890). */
+/** From this version on, EndTxn bumps the epoch (KIP-890). */
 const END_RAISES_SINCE = 5;
 
-/** What there is besides transactions. */
+/** The metadata that the transaction coordinator needs. */
 export interface TransactionCatalog {
   /** Whether the topic has the partition. */
   hasPartition(topic: string, partition: number): boolean;
-  /** The partition of `__consumer_offsets` that keeps the group. */
+  /** Returns the group's partition of `__consumer_offsets`. */
   groupPartition(groupId: string): TopicOfPartitions;
 }
 
-/** Where producer ids come from. */
+/** Allocates producer IDs. */
 export interface ProducerIdSource {
-  /** One that nobody had before; undefined when none is at hand. */
+  /** Returns an unused producer ID, or undefined if none is reserved. */
   take(): number | undefined;
-  /** Sees to it that one is at hand. Rejects when there is none to be had. */
+  /** Reserves more producer IDs. Rejects if the allocation fails. */
   reserve(): Promise<void>;
 }
 
@@ -93,7 +96,7 @@ function producerFor(
   if (transactionalId === '') return refused('INVALID_REQUEST');
   const { settings } = requests;
   if (request.enable2Pc && !settings.twoPhaseCommit) return refused('TRANSACTIONAL_ID_AUTHORIZATION_FAILED');
-  // As in Kafka, which has the field and not yet what it asks for (KIP-939).
+  // As in Kafka, the field exists but is not implemented yet (KIP-939).
   if (request.keepPreparedTxn) return refused('UNSUPPORTED_VERSION');
   const timeoutMs = request.transactionTimeoutMs;
   if (!request.enable2Pc && !isValidTimeout(timeoutMs, settings))
@@ -108,7 +111,7 @@ function producerFor(
   );
 }
 
-/** A producer without transactions (KIP-98): nobody needs to remember it. */
+/** Issues an ID to a non-transactional producer (KIP-98). The coordinator stores no state for it. */
 async function idempotentProducer({ producerIds, onError }: TransactionRequests): Promise<ProducerAnswer> {
   for (;;) {
     const producerId = producerIds.take();
@@ -122,7 +125,7 @@ async function idempotentProducer({ producerIds, onError }: TransactionRequests)
   }
 }
 
-/** Decides, again if a producer id had to be reserved first. */
+/** Runs the decision. If it needs a producer ID, reserves more and retries. */
 async function withProducerId(
   { shards, settings, producerIds, onError }: TransactionRequests,
   transactionalId: string,
@@ -218,7 +221,7 @@ async function verify(
   }
 }
 
-/** From clients up to version 3; from brokers, for several transactions, beyond. */
+/** Clients send versions up to 3. Brokers send later versions, which can contain several transactions. */
 export async function handleAddPartitionsToTxn(
   requests: TransactionRequests,
   request: AddPartitionsToTxnRequest,
@@ -271,7 +274,7 @@ async function addOrVerify(
   };
   const exists = (topic: string, partition: number): boolean =>
     requests.catalog.hasPartition(topic, partition);
-  // All of them or none.
+  // The request is atomic. If any partition is unknown, none is added.
   if (!topics.every(({ name, partitions: numbers }) => numbers.every((number) => exists(name, number))))
     return results((topic, partition) =>
       exists(topic, partition) ? 'OPERATION_NOT_ATTEMPTED' : 'UNKNOWN_TOPIC_OR_PARTITION',

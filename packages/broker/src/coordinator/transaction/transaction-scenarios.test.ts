@@ -1,4 +1,4 @@
-// The stories of transaction-scenarios.ts and how they come out: transaction-scenarios.golden.txt.
+// Compares the transaction scenarios with their golden file.
 import assert from 'node:assert/strict';
 import { testStories } from '../golden-stories.ts';
 import { TransactionWorld } from './transaction-world.ts';

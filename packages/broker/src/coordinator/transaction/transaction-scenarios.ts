@@ -1,6 +1,7 @@
-// Stories of transactions, told to whatever coordinator there is. The tests hold what has to come out; a real Kafka comes to the same.
+// Transaction scenarios. They run against both Moldau and Apache Kafka, and the golden file holds the
+// expected transcripts.
 //
-// They count on SCENARIO_SETTINGS, and on topics `orders` and `payments` with 3 partitions.
+// They require SCENARIO_CONFIG and the topics `orders` and `payments` with 3 partitions each.
 import type { TransactionSettings } from './transaction-settings.ts';
 import type { TransactionTranscript } from './transaction-transcript.ts';
 

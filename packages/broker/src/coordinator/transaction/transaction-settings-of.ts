@@ -1,8 +1,8 @@
-// The transaction coordinator's settings out of the broker's.
 import { storedStateBytes } from '../../fairness/memory-plan.ts';
 import type { BrokerSettings } from '../../settings/broker-settings.ts';
 import { DEFAULT_TRANSACTION_SETTINGS, type TransactionSettings } from './transaction-settings.ts';
 
+/** Derives the transaction coordinator's config from the broker config. */
 export function transactionSettingsOf(settings: BrokerSettings): TransactionSettings {
   return {
     ...DEFAULT_TRANSACTION_SETTINGS,

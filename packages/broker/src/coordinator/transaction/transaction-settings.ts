@@ -1,29 +1,34 @@
-// Settings and limits of the transaction coordinator, named as in Kafka where Kafka has them.
+// The transaction coordinator's config and limits.
 
 export interface TransactionSettings {
-  /** `transaction.max.timeout.ms`: the longest time-out that a producer may ask for. */
+  /** `transaction.max.timeout.ms`: the longest timeout that a producer may request. */
   readonly maxTimeoutMs: number;
-  /** `transaction.abort.timed.out.transaction.cleanup.interval.ms`: how often transactions that ran out of time are looked for. */
+  /** `transaction.abort.timed.out.transaction.cleanup.interval.ms`: how often to check for timeouts. */
   readonly abortTimedOutIntervalMs: number;
-  /** `transactional.id.expiration.ms`: an id without a transaction for so long is forgotten. */
+  /** `transactional.id.expiration.ms`: an ID expires after being unused for this long. */
   readonly idExpirationMs: number;
-  /** `transaction.remove.expired.transaction.cleanup.interval.ms`: how often such ids are looked for. */
+  /** `transaction.remove.expired.transaction.cleanup.interval.ms`: how often to check for expired IDs. */
   readonly removeExpiredIntervalMs: number;
   /** `transaction.two.phase.commit.enable` (KIP-939) */
   readonly twoPhaseCommit: boolean;
-  /** Transactional ids of one partition of `__transaction_state`. Beyond it, new ones are refused. */
+  /** Maximum number of transactional IDs per partition of `__transaction_state`. */
   readonly maxIdsPerPartition: number;
-  /** What the ids of all partitions may take in memory, with their transactions; beyond it new ones are refused. */
+  /** Memory limit for the IDs and transactions of all partitions. Above it, new IDs are rejected. */
   readonly maxStoredBytes: number;
-  /** Requests that may wait for an answer at once in one partition. */
+  /** Maximum number of pending requests per partition. */
   readonly maxPendingRequests: number;
-  /** How long a client's request waits for the end of a transaction that is decided, before it is answered CONCURRENT_TRANSACTIONS. */
+  /**
+   * How long a client's request waits for a prepared transaction to complete before it fails with
+   * CONCURRENT_TRANSACTIONS.
+   */
   readonly clientWaitsForEndMs: number;
-  /** Likewise a broker's, which asks for many transactions at once: the others of its request wait too. */
+  /**
+   * The same wait for a broker's request. It is shorter because it delays all transactions in the request.
+   */
   readonly brokerWaitsForEndMs: number;
-  /** How long until a deadline whose records could not be stored is tried again. */
+  /** Delay before retrying a background write that failed. */
   readonly retryDelayMs: number;
-  /** So long requests wait for a partition's state that is being read, before they are answered COORDINATOR_LOAD_IN_PROGRESS. */
+  /** How long requests wait for a partition to load before they fail with COORDINATOR_LOAD_IN_PROGRESS. */
   readonly loadPatienceMs: number;
 }
 

@@ -1,9 +1,10 @@
-// Which transactional ids this broker coordinates: one shard for each partition of `__transaction_state` that it leads. Finds the shard of an id, says
-// in Kafka's terms why there is no answer when there is none, and sees to it that each decision gets its markers and its end:
+// Holds one shard for each partition of `__transaction_state` that this broker leads. Routes each
+// transactional ID to its shard and drives prepared transactions to completion:
 //
-//   Prepare* durable --effect--> MarkerSender --every marker durable--> complete decided --> Complete* durable
-//                                                                          ^     | could not be stored, too many requests wait
-//                                                                          +-----+ again after `retryDelayMs`, while the shard is led
+//   Prepare* durable --effect--> MarkerSender --all markers durable--> write Complete*
+//
+// If writing the Complete record fails, it is retried after `retryDelayMs` for as long as this broker leads
+// the partition.
 import type { Clock, Random } from '@moldau/runtime';
 import { CoordinatorError } from '../coordinator-error.ts';
 import type { CoordinatorLog } from '../coordinator-log.ts';
@@ -29,14 +30,16 @@ type TransactionShard = CoordinatorShard<TransactionChange, TransactionState>;
 export interface TransactionShardsOptions extends TransactionEnvironment {
   readonly clock: Clock;
   readonly random: Random;
-  /** Partitions of `__transaction_state`. */
+  /** Returns the partition count of `__transaction_state`. */
   partitions(): number;
   readonly markers: MarkerSender;
-  /** Told of failures that no client is: what a timer decided could not be stored. */
+  /** Called for failures that belong to no request, such as a failed write for a timeout. */
   readonly onError: (error: unknown) => void;
 }
 
-/** Of the memory for ids; beyond it silent ones are forgotten, until they take no more than ENOUGH. */
+/**
+ * Fractions of `maxStoredBytes`. Above the threshold, idle IDs are evicted until usage falls to the target.
+ */
 const SHORT = 7 / 8;
 const ENOUGH = 3 / 4;
 
@@ -59,12 +62,12 @@ export class TransactionShards {
     this.#ends = new TransactionEnds(options.clock);
   }
 
-  /** The partition of `__transaction_state` that keeps the id. */
+  /** Returns the ID's partition of `__transaction_state`. */
   partitionFor(transactionalId: string): number {
     return coordinatorPartition(transactionalId, this.#options.partitions());
   }
 
-  /** This broker leads the partition in `epoch`: reads its transactions, and resumes those that are decided. */
+  /** Loads the partition for leader epoch `epoch` and resumes its prepared transactions. */
   async lead(partition: number, epoch: number, log: CoordinatorLog): Promise<void> {
     const before = this.#shards.get(partition);
     if (before !== undefined) {
@@ -83,7 +86,9 @@ export class TransactionShards {
     await shard.load();
   }
 
-  /** This broker leads the partition no longer: whoever leads it now finishes what is decided. */
+  /**
+   * Unloads a partition that this broker no longer leads. The new leader completes its prepared transactions.
+   */
   resign(partition: number): void {
     const held = this.#shards.get(partition);
     if (held === undefined) return;
@@ -92,7 +97,10 @@ export class TransactionShards {
     this.#options.markers.forget(held);
   }
 
-  /** Asked before there is more: sees to it that there is room for the next. */
+  /**
+   * Returns the total memory usage, and starts eviction if it is above the threshold. Called before the state
+   * grows.
+   */
   #storedBytes(): number {
     let bytes = 0;
     for (const { shard } of this.#shards.values()) bytes += shard.state.storedBytes;
@@ -100,11 +108,11 @@ export class TransactionShards {
     return bytes;
   }
 
-  /** Partitions that take more than an equal share forget silent ids, a few at a time. */
+  /** Evicts idle IDs, in batches, from the shards that use more than an equal share. */
   async #makeRoom(): Promise<void> {
     this.#makesRoom = true;
     const { clock, settings, onError } = this.#options;
-    // Not within the decision that needs the room.
+    // Defer, because the caller is in the middle of a decision.
     await new Promise<void>((resolve) => clock.defer(resolve));
     const enough = (settings.maxStoredBytes * ENOUGH) / this.#shards.size;
     try {
@@ -124,7 +132,7 @@ export class TransactionShards {
     });
   }
 
-  /** Decides something about an id. @throws CoordinatorError (rejects) when there is no answer */
+  /** Runs a decision on the ID's shard. Rejects with a CoordinatorError if the shard cannot complete it. */
   decide<Answer>(transactionalId: string, decide: Decide): Promise<Answer> {
     const partition = this.partitionFor(transactionalId);
     const held = this.#shards.get(partition);
@@ -138,8 +146,8 @@ export class TransactionShards {
   }
 
   /**
-   * `decide`, again whenever the answer is that a transaction has to end first and it does so within `waitMs`.
-   * @throws CoordinatorError (rejects) when there is no answer
+   * Like `decide`, but if `isTooEarly` matches the response, waits up to `waitMs` for the previous
+   * transaction to complete and retries.
    */
   async decideAfterEnd<Answer>(
     transactionalId: string,
@@ -154,12 +162,14 @@ export class TransactionShards {
       if (!isTooEarly(answer)) return answer;
       const leftMs = untilMs - clock.monotonic();
       if (leftMs <= 0) return answer;
-      // It may have ended while the answer waited for its turn.
+      // The transaction may have completed while the response was waiting to become durable.
       if (this.#isEnding(transactionalId) && !(await this.#ends.next(transactionalId, leftMs))) return answer;
     }
   }
 
-  /** Decides the same in each partition that this broker leads. @throws CoordinatorError (rejects) when one of them has no answer */
+  /**
+   * Runs the same decision on every shard. Rejects with a CoordinatorError if any shard cannot complete it.
+   */
   decideInAll<Answer>(decide: Decide): Promise<Answer[]> {
     return Promise.all([...this.#shards.values()].map(({ shard }) => shard.request<Answer>(decide)));
   }
@@ -168,7 +178,7 @@ export class TransactionShards {
     for (const partition of this.#shards.keys()) this.resign(partition);
   }
 
-  /** By the newest state: a reason to wait or not, never an answer. */
+  /** Reads the latest state, which may not be durable. Use it only to decide whether to wait. */
   #isEnding(transactionalId: string): boolean {
     const held = this.#shards.get(this.partitionFor(transactionalId));
     const transaction = held?.shard.state.transaction(transactionalId);
@@ -194,7 +204,7 @@ export class TransactionShards {
         const { clock, settings } = this.#options;
         clock.setTimer(settings.retryDelayMs, () => this.#complete(partition, held, transaction));
       });
-    // Decided by now: what is decided next comes behind it in the log.
+    // The completion has been decided, so the waiters' records will follow it in the log.
     this.#ends.ended(transaction.transactionalId);
   }
 }

@@ -1,9 +1,12 @@
-// The state of one partition of `__transaction_state`: the transactional ids that hash to it, as a state machine for CoordinatorShard.
+// The state machine of one `__transaction_state` partition, run by CoordinatorRuntime. It holds the
+// transactional IDs that hash to the partition.
 //
-// Must stay true:
-//   - what records say is changed by `apply` alone; what is memory only (time-outs, the epoch before) by `applyChange`;
-//   - a decision (PrepareCommit, PrepareAbort) is followed by nothing but its own end;
-//   - whenever a decision has become durable its markers are asked for, once: by an effect of the step that made it, or of loading.
+// Invariants:
+// - Only `apply` changes persisted state. Only `applyChange` changes in-memory state (deadlines and the last
+//   producer epoch).
+// - PrepareCommit and PrepareAbort are followed only by the matching Complete state.
+// - Once a Prepare record is durable, its markers are requested exactly once, by an effect of that decision
+//   or of loading.
 import type { CoordinatorRecord } from '../coordinator-log.ts';
 import type { CoordinatorState, Decision, DecisionContext } from '../coordinator-shard.ts';
 import { DeadlineQueue } from '../deadline-queue.ts';
@@ -17,9 +20,9 @@ import { readTransactionRecord } from './transaction-records.ts';
 import type { TransactionSettings } from './transaction-settings.ts';
 import { isPrepared } from './transaction-status.ts';
 
-/** What changes without a record. */
+/** An in-memory state change that has no record. */
 export type TransactionChange =
-  /** What the record of the transaction does not say. */
+  /** The transaction's fields that are not persisted. */
   | {
       readonly kind: 'unstored';
       readonly transactionalId: string;
@@ -29,7 +32,7 @@ export type TransactionChange =
   | { readonly kind: 'timeouts-checked'; readonly nextCheckMs: number }
   | { readonly kind: 'ids-checked'; readonly nextCheckMs: number };
 
-/** A decision is durable: its markers are to be written. */
+/** The effect that requests the markers of a prepared transaction. */
 export interface MarkersNeeded {
   readonly kind: 'markers';
   readonly transaction: Transaction;
@@ -37,26 +40,26 @@ export interface MarkersNeeded {
 
 export type TransactionDecision = Decision<TransactionChange>;
 
-/** What the coordinator is told by the rest of the broker, at the moment of a decision. */
+/** The broker state that decisions read. */
 export interface TransactionEnvironment {
   readonly settings: TransactionSettings;
   /** The finalized level of the feature `transaction.version`. */
   transactionVersion(): number;
-  /** A producer id that nobody had before; undefined while none is at hand: more are on their way then. */
+  /** Returns an unused producer ID, or undefined while more are being reserved. */
   takeProducerId(): number | undefined;
 }
 
 export class TransactionState implements CoordinatorState<TransactionChange> {
   readonly environment: TransactionEnvironment;
   readonly #transactions: UndoMap<string, Transaction>;
-  /** When each open transaction runs out of time, monotonic. */
+  /** The monotonic deadline of each open transaction. */
   #deadlines = new DeadlineQueue<string>();
   #nextTimeoutCheckMs = -Infinity;
   #nextIdCheckMs = Infinity;
   #storedBytes = 0;
   readonly #storedInAll: () => number;
 
-  /** @param storedInAll `storedBytes` of all partitions together; of this one if it is left out */
+  /** @param totalStoredBytes sums `storedBytes` over all shards. Defaults to this shard's value. */
   constructor(environment: TransactionEnvironment, undo: UndoLog, storedInAll?: () => number) {
     this.environment = environment;
     this.#storedInAll = storedInAll ?? (() => this.storedBytes);
@@ -65,18 +68,21 @@ export class TransactionState implements CoordinatorState<TransactionChange> {
     });
   }
 
-  /** What the ids take in memory, as an estimate: all of it is read again at the next start. */
+  /** Estimated memory used by the transactional IDs. */
   get storedBytes(): number {
     return this.#storedBytes;
   }
 
-  /** Whether there may be one more. */
+  /** True if no more transactional IDs can be created. */
   get isFull(): boolean {
     const { maxIdsPerPartition, maxStoredBytes } = this.environment.settings;
     return this.size >= maxIdsPerPartition || this.#storedInAll() >= maxStoredBytes;
   }
 
-  /** Whether the transaction may become this, with more partitions. Beyond a reserve that new ids do not get, only one that is smaller than the others. */
+  /**
+   * Whether the transaction may grow to `next`. Once the headroom above `maxStoredBytes` is used up, only
+   * transactions of at most average size may grow.
+   */
   hasRoomFor(next: Transaction): boolean {
     const bytes = transactionBytes(next);
     const more = bytes - transactionBytes(this.#transactions.get(next.transactionalId));
@@ -103,7 +109,7 @@ export class TransactionState implements CoordinatorState<TransactionChange> {
     if (read.kind !== 'transaction') return;
     if (read.transaction === undefined) this.#transactions.delete(read.transactionalId);
     else {
-      // The text of the id may be long: the one that is the key already is kept, and no other.
+      // The ID may be long, so reuse the string that is already the map key.
       const transactionalId =
         this.#transactions.get(read.transactionalId)?.transactionalId ?? read.transactionalId;
       this.#transactions.set(transactionalId, { ...read.transaction, transactionalId });
@@ -143,7 +149,7 @@ export class TransactionState implements CoordinatorState<TransactionChange> {
     for (const transaction of this.#transactions.values()) {
       if (isPrepared(transaction.status)) effects.push({ kind: 'markers', transaction });
       if (transaction.status !== 'Ongoing' || transaction.timeoutMs === NO_TIMEOUT) continue;
-      // A clock that was set back meanwhile must not make it wait longer than it could ever have.
+      // Cap the remaining time at the timeout, in case the clock was set back.
       const leftMs = transaction.startMs + transaction.timeoutMs - nowMs;
       const { transactionalId, lastProducerEpoch } = transaction;
       changes.push({
@@ -175,5 +181,5 @@ export class TransactionState implements CoordinatorState<TransactionChange> {
   }
 }
 
-/** For the partitions of transactions. */
+/** Existing transactions may add partitions up to this multiple of `maxStoredBytes`. */
 const WITH_RESERVE = 5 / 4;

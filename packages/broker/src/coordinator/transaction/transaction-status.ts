@@ -1,17 +1,14 @@
-// The states of a transaction, by Kafka's names and numbers:
+// The states of a transaction, with Kafka's names and numbers:
 //
-//              InitProducerId                 partitions added            EndTxn: commit            every marker durable
-//   (nothing) ----------------> Empty --------------------------> Ongoing --------------> PrepareCommit --------------> CompleteCommit
-//                                 ^  |                            ^     |                                                   |
-//                                 |  | EndTxn: abort (version 2)  |     | EndTxn: abort, time-out, fenced                   |
-//                                 |  +---------------------+      |     v                                                   |
-//                                 |                        +------|-> PrepareAbort -------------> CompleteAbort             |
-//                                 |                               |                                     |                   |
-//                                 |                               +-------- partitions added -----------+-------------------+
-//                                 +------------------------------------------ InitProducerId -----------+-------------------+
+//   (none), Empty, Complete*     --InitProducerId-------------------->  Empty
+//   Empty, Ongoing, Complete*    --AddPartitionsToTxn---------------->  Ongoing
+//   Ongoing                      --EndTxn (commit)------------------->  PrepareCommit
+//   Ongoing                      --EndTxn (abort), timeout, fencing-->  PrepareAbort
+//   Empty, Complete*             --EndTxn (abort), version 2 only---->  PrepareAbort
+//   PrepareCommit, PrepareAbort  --all markers durable--------------->  CompleteCommit, CompleteAbort
 //
-// Dead (being forgotten) and PrepareEpochFence (being fenced) are what Kafka calls steps on the way; they are never stored, and not kept here
-// either, since a decision of this coordinator takes each of those ways in one step. Both may be asked for by name.
+// Dead and PrepareEpochFence are transient states in Kafka. Moldau never enters them, because it expires and
+// fences in one step. They are still valid ListTransactions filters.
 
 export const TRANSACTION_STATUSES = [
   'Empty',
@@ -26,10 +23,13 @@ export const TRANSACTION_STATUSES = [
 
 export type TransactionStatus = (typeof TRANSACTION_STATUSES)[number];
 
-/** The number by which a record of `__transaction_state` knows it. */
+/** Returns the state's ID in `__transaction_state` records. */
 export const statusNumber = (status: TransactionStatus): number => TRANSACTION_STATUSES.indexOf(status);
 
-/** Decided and being carried out: nothing else can happen until every marker is written. */
+/**
+ * Whether the outcome is decided but the markers are not all written. The transaction cannot change
+ * meanwhile.
+ */
 export const isPrepared = (status: TransactionStatus): status is 'PrepareCommit' | 'PrepareAbort' =>
   status === 'PrepareCommit' || status === 'PrepareAbort';
 

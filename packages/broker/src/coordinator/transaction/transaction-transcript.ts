@@ -1,11 +1,11 @@
-// What happens to transactional ids, written down line by line, so that a test is a story that can be read:
+// Sends transaction requests and records them, with their responses, as a readable transcript:
 //
-//   a inits                                  what is sent, by whom
-//     a is P1/0                              what is answered: the first producer id of the story, epoch 0
-//   3000 ms
+//   a inits                                  a request
+//     NONE P1/0                              its response: the scenario's first producer ID, epoch 0
+//   3000 ms                                  elapsed time
 //
-// Producers go by names; what the coordinator gave them is kept here. The coordinator is whatever answers requests: the one under test, or a real
-// Kafka behind a socket, which must tell the same story.
+// Producers are addressed by short names, which the transcript maps to IDs and epochs. The coordinator is
+// either the one under test or Apache Kafka over TCP. Both must produce the same transcript.
 import { newAddOffsetsToTxnRequest } from '@moldau/protocol/generated/add-offsets-to-txn.ts';
 import { newAddPartitionsToTxnRequest } from '@moldau/protocol/generated/add-partitions-to-txn.ts';
 import { newDescribeTransactionsRequest } from '@moldau/protocol/generated/describe-transactions.ts';
@@ -21,7 +21,7 @@ type Requests = Pick<
 >;
 type Admin = Pick<TransactionCoordinator, 'describeTransactions' | 'listTransactions'>;
 
-/** Whatever answers the requests of transactions. */
+/** The transaction APIs, served by Moldau or by Apache Kafka. */
 export type AnyTransactionCoordinator = Requests & {
   [Name in keyof Admin]: (
     request: Parameters<Admin[Name]>[0],
@@ -29,19 +29,21 @@ export type AnyTransactionCoordinator = Requests & {
   ) => ReturnType<Admin[Name]>;
 };
 
-/** The world in which the story happens. */
+/** The environment in which a scenario runs. */
 export interface TransactionStage {
   readonly coordinator: AnyTransactionCoordinator;
-  /** Lets everything happen that happens without time passing: markers are written too. */
+  /** Waits for all work that does not depend on the clock, including markers. */
   quiet(): Promise<void>;
   pass(ms: number): Promise<void>;
-  /** Has the producer's epoch raised, by as many InitProducerId as it takes or by what comes to the same. */
+  /**
+   * Advances the producer's epoch to `epoch`, by repeated InitProducerId requests or an equivalent shortcut.
+   */
   raise(transactionalId: string, producer: Producer, epoch: number): Promise<void>;
-  /** How much slower than told the story happens: a real process needs time to answer. */
+  /** Multiplier for all durations, so that a real broker has time to respond. */
   readonly timeScale: number;
 }
 
-/** What the coordinator has given. */
+/** A producer ID and epoch issued by the coordinator. */
 export interface Producer {
   readonly id: number;
   readonly epoch: number;
@@ -50,19 +52,19 @@ export interface Producer {
 export interface InitOptions {
   readonly version?: number;
   readonly timeout?: number;
-  /** The producer goes on after an error: with what it has, or with this. */
+  /** The ID and epoch to send for error recovery (KIP-360). 'own' uses the producer's current ones. */
   readonly expected?: 'own' | Producer;
   readonly twoPhase?: boolean;
   readonly keepPrepared?: boolean;
-  /** Instead of the story's. */
+  /** Overrides the scenario's transactional ID. */
   readonly transactionalId?: string | null;
 }
 
 export interface ProducerOptions {
   readonly version?: number;
-  /** Added to the epoch that the producer has. */
+  /** Added to the producer's current epoch. */
   readonly epoch?: number;
-  /** Instead of the producer id that it has. */
+  /** Overrides the producer's ID. */
   readonly producerId?: number;
   readonly transactionalId?: string;
 }
@@ -80,7 +82,7 @@ export class TransactionTranscript {
     this.transactionalId = transactionalId;
   }
 
-  /** The story so far; the next call begins a new chapter. */
+  /** Returns the transcript since the last call. */
   read(): string {
     return this.#lines.splice(0).join('\n');
   }
@@ -94,7 +96,7 @@ export class TransactionTranscript {
     await this.#stage.pass(ms * this.#stage.timeScale);
   }
 
-  /** Both names stand for the same producer. */
+  /** Copies a producer's current ID and epoch to another name. */
   copy(name: string, as: string): void {
     this.#producers.set(as, this.producer(name));
   }
@@ -119,7 +121,7 @@ export class TransactionTranscript {
     this.#answer(`${errorName(answer.errorCode)} ${this.#who(answer.producerId, answer.producerEpoch)}`);
   }
 
-  /** Inits again and again, until the epoch is this one. */
+  /** Advances the producer's epoch to `epoch`. */
   async raise(name: string, epoch: number): Promise<void> {
     this.#lines.push(`${name} inits until its epoch is ${epoch}`);
     const producer = this.producer(name);
@@ -127,7 +129,7 @@ export class TransactionTranscript {
     this.#producers.set(name, { ...producer, epoch });
   }
 
-  /** @param partitions `topic-0` each */
+  /** @param partitions in the form `topic-0` */
   async add(name: string, partitions: readonly string[], options: ProducerOptions = {}): Promise<void> {
     const version = options.version ?? 3;
     const { transactionalId, producerId, producerEpoch } = this.#fields(name, options);
@@ -145,7 +147,7 @@ export class TransactionTranscript {
     await this.#addOrVerify(`${name} adds ${partitions.join(' ')}${wording(options)}`, request, version);
   }
 
-  /** As a broker asks before it takes a batch. */
+  /** Sends the verification request that a partition leader sends before it accepts a batch. */
   async verify(name: string, partitions: readonly string[], options: ProducerOptions = {}): Promise<void> {
     const request = newAddPartitionsToTxnRequest({
       transactions: [{ ...this.#fields(name, options), verifyOnly: true, topics: topicsOf(partitions) }],
@@ -192,7 +194,7 @@ export class TransactionTranscript {
     }
   }
 
-  /** Whether the story's id is among those that are listed. */
+  /** Lists the scenario's transactional ID if it matches the filters. */
   async list(
     filters: {
       readonly states?: string[];
@@ -286,7 +288,7 @@ export class TransactionTranscript {
   }
 }
 
-/** What is not as usual. */
+/** Formats the non-default options. */
 function wording(options: object, leaveOut: readonly string[] = []): string {
   const told = Object.entries(options)
     .filter(([key]) => !leaveOut.includes(key))

@@ -1,5 +1,5 @@
-// What may become of a transaction, step by step: pure functions from one value to the next, as Kafka's TransactionMetadata has them. Who may ask
-// for which step is decided elsewhere (init-producer-id.ts, add-partitions.ts, end-transaction.ts); here is asserted that the step exists.
+// The state transitions of a transaction, as pure functions that mirror Kafka's TransactionMetadata. They
+// assert that a transition is legal. Callers validate the request.
 import assert from 'node:assert/strict';
 import {
   EPOCH_BUMP_VERSION,
@@ -49,9 +49,9 @@ const withoutTransaction = (timeoutMs: number): Partial<Transaction> => ({
 });
 
 /**
- * InitProducerId: a producer begins anew, which fences all that had the id before.
- * @param expectedEpoch the epoch of a producer that goes on after an error (KIP-360)
- * @returns undefined when another producer has taken the id over
+ * Bumps the epoch for InitProducerId, which fences all earlier producers of the ID.
+ * @param expectedEpoch the epoch of a producer that is recovering from an error (KIP-360)
+ * @returns undefined if another producer now owns the ID
  */
 export function raiseEpoch(
   transaction: Transaction,
@@ -70,13 +70,13 @@ export function raiseEpoch(
   };
   if (expectedEpoch === undefined) return raised(NO_PRODUCER_EPOCH);
   if (producerEpoch === NO_PRODUCER_EPOCH || expectedEpoch === producerEpoch) return raised(producerEpoch);
-  // The same request again, because its answer was lost.
+  // A retry after a lost response.
   if (expectedEpoch === lastProducerEpoch)
     return moved(transaction, 'Empty', nowMs, withoutTransaction(timeoutMs));
   return undefined;
 }
 
-/** InitProducerId when the epochs are used up. */
+/** Switches to a new producer ID for InitProducerId, when the epoch is exhausted. */
 export const replaceProducerId = (
   transaction: Transaction,
   producerId: number,
@@ -104,8 +104,8 @@ export const addToTransaction = (
   });
 
 /**
- * The decision: it holds for ever once it is durable.
- * @param nextProducerId the id that the producer goes on with; -1: its own
+ * Moves to PrepareCommit or PrepareAbort. The outcome is final once the record is durable.
+ * @param nextProducerId the ID that the producer uses next, or -1 to keep its current one
  */
 export function prepareEnd(
   transaction: Transaction,
@@ -122,13 +122,16 @@ export function prepareEnd(
   return moved(transaction, status, nowMs, {
     ...bumped,
     nextProducerId,
-    // A transaction without partitions, that never began, ends as it begins.
+    // An empty transaction starts and ends at the same time.
     startMs: transaction.status === 'Ongoing' ? transaction.startMs : nowMs,
     clientTransactionVersion,
   });
 }
 
-/** The coordinator itself aborts a transaction of version 0 or 1, and takes the epoch from whoever writes for it. */
+/**
+ * Aborts a version 0 or 1 transaction on the coordinator's initiative, and bumps the epoch to fence its
+ * producer.
+ */
 export const fenceAndAbort = (transaction: Transaction, nowMs: number): Transaction =>
   moved(transaction, 'PrepareAbort', nowMs, {
     producerEpoch: transaction.producerEpoch + 1,
@@ -137,7 +140,7 @@ export const fenceAndAbort = (transaction: Transaction, nowMs: number): Transact
     clientTransactionVersion: 0,
   });
 
-/** Every marker is written. */
+/** Moves to CompleteCommit or CompleteAbort after all markers are written. */
 export function complete(transaction: Transaction, nowMs: number): Transaction {
   const { status, nextProducerId, clientTransactionVersion } = transaction;
   assert(isPrepared(status), 'a decision comes before its end');

@@ -1,5 +1,5 @@
-// A transaction coordinator in a world that tests control: time, topics, a log that becomes durable when they say so, and partitions that take
-// markers or refuse them.
+// A transaction coordinator test fixture. The test controls the clock, the topics, when appends become
+// durable and whether partitions accept markers.
 import { setImmediate } from 'node:timers/promises';
 import type { Codec } from '@moldau/protocol/codec.ts';
 import {
@@ -43,7 +43,7 @@ import type { AnyTransactionCoordinator, Producer, TransactionStage } from './tr
 const PARTITION = 0;
 const BROKER_ID = 1;
 
-/** One marker as a partition gets it. */
+/** A marker as one partition receives it. */
 export interface WrittenMarker {
   readonly topic: string;
   readonly partition: number;
@@ -60,24 +60,24 @@ export class TransactionWorld {
   readonly delays: MarkerDelay[] = [];
   settings: TransactionSettings;
   transactionVersion = 2;
-  /** What a stage appends is durable at once. */
+  /** If true, appends made through the scenario environment are flushed automatically. */
   settlesAtOnce = true;
-  /** Partitions by topic. */
+  /** Partition counts by topic. */
   readonly topics = new Map([
     ['orders', 3],
     ['payments', 3],
     ['__consumer_offsets', 50],
   ]);
-  /** Who leads a partition; by default this broker. */
+  /** Returns a partition's leader, or -1 for none. Default: this broker. */
   leaderOf: (topic: string, partition: number) => number = () => BROKER_ID;
-  /** What becomes of a marker; by default it is written. May take its time, or reject: no answer. */
+  /** Handles a marker. Succeeds by default. A rejection simulates a lost response. */
   writeMarker: (marker: WrittenMarker, brokerId: number) => ErrorCode | Promise<ErrorCode> = () =>
     ErrorCode.NONE;
   /** Markers that were written, in order. */
   readonly written: WrittenMarker[] = [];
-  /** Requests for markers, by broker, in order; each with the producer ids in it. */
+  /** The WriteTxnMarkers requests in order, each with its broker and producer IDs. */
   readonly markerRequests: { readonly brokerId: number; readonly producerIds: readonly number[] }[] = [];
-  /** Producer ids at hand. */
+  /** The state of the fake producer ID allocator. */
   nextProducerId = 1_000;
   producerIdsAtHand = 1_000_000;
   log = new MemoryCoordinatorLog();
@@ -85,7 +85,7 @@ export class TransactionWorld {
   #epoch = 0;
 
   private constructor(settings: Partial<TransactionSettings>) {
-    // What comes too early is told so: these tests are about the answers.
+    // Disable the completion wait, so that tests see CONCURRENT_TRANSACTIONS immediately.
     this.settings = {
       ...DEFAULT_TRANSACTION_SETTINGS,
       clientWaitsForEndMs: 0,
@@ -101,7 +101,7 @@ export class TransactionWorld {
     return world;
   }
 
-  /** The process dies; the next one finds what was durable. */
+  /** Simulates a crash and restart. Only durable records survive. */
   async restart(): Promise<void> {
     this.coordinator.close();
     this.log = this.log.restarted();
@@ -109,18 +109,18 @@ export class TransactionWorld {
     await this.lead();
   }
 
-  /** The partition is led, in the next epoch. */
+  /** Elects this broker with the next leader epoch. */
   lead(): Promise<void> {
     return this.coordinator.onLeader(PARTITION, ++this.#epoch, this.log);
   }
 
-  /** Lets promises settle. */
+  /** Lets pending promises settle. */
   async settle(): Promise<void> {
     await setImmediate();
     await setImmediate();
   }
 
-  /** Makes all that is appended durable, and what follows of it. */
+  /** Flushes the log until no append is pending. */
   async durable(): Promise<void> {
     do {
       this.log.settle();
@@ -128,13 +128,13 @@ export class TransactionWorld {
     } while (this.log.open > 0);
   }
 
-  /** Time passes; what timers decide becomes durable. */
+  /** Advances the clock and flushes the records that timers append. */
   async advance(ms: number): Promise<void> {
     this.clock.advance(ms);
     await this.durable();
   }
 
-  /** The world for a transcript. Requests and responses go through bytes, as on the wire. */
+  /** The environment for scenarios. Requests and responses are encoded as on the wire. */
   stage(): TransactionStage {
     return {
       coordinator: overTheWire(() => this.coordinator),
@@ -147,7 +147,7 @@ export class TransactionWorld {
     };
   }
 
-  /** Thousands of InitProducerId leave one record that counts. */
+  /** Writes only the record that thousands of InitProducerId requests would end with. */
   async #raise(transactionalId: string, { id }: Producer, producerEpoch: number): Promise<void> {
     const now = this.clock.now();
     const raised = {
@@ -218,7 +218,7 @@ export class TransactionWorld {
   }
 }
 
-/** The coordinator behind the encodings of each version: what a version cannot carry does not arrive. */
+/** Passes requests and responses through their codecs, which drops the fields that the API version lacks. */
 export function overTheWire(coordinator: () => TransactionCoordinator): AnyTransactionCoordinator {
   const trip =
     <Request, Response>(

@@ -1,4 +1,4 @@
-// A transactional id: its producer, and its transaction. An immutable value; what may become of it is in transaction-transitions.ts.
+// The immutable state of a transactional ID: its producer and its current transaction.
 import { NO_PARTITIONS } from './transaction-partitions.ts';
 import type { TransactionPartitions } from './transaction-partitions.ts';
 import type { TransactionStatus } from './transaction-status.ts';
@@ -6,39 +6,42 @@ import type { TransactionStatus } from './transaction-status.ts';
 export const NO_PRODUCER_ID = -1;
 export const NO_PRODUCER_EPOCH = -1;
 
-/** The largest epoch there is. No producer is ever given it, so that whoever has an epoch can still be fenced. */
+/** Never issued to a producer, so that every producer can still be fenced. */
 const MAX_PRODUCER_EPOCH = 32_767;
 
-/** The transaction time-out that stands for none: the transaction is part of one that somebody else coordinates (KIP-939). */
+/** The timeout of a transaction that an external coordinator drives (KIP-939). It never expires. */
 export const NO_TIMEOUT = 2_147_483_647;
 
-/** `transaction.version` from which the end of each transaction raises the producer's epoch (KIP-890). */
+/** The `transaction.version` from which ending a transaction bumps the producer epoch (KIP-890). */
 export const EPOCH_BUMP_VERSION = 2;
 
 export interface Transaction {
   readonly transactionalId: string;
   readonly producerId: number;
-  /** The producer id before the last step; the same unless that step gave a new one. */
+  /**
+   * The producer ID before the last transition. Differs from `producerId` only if that transition replaced
+   * the ID.
+   */
   readonly previousProducerId: number;
-  /** The producer id that a prepared transaction will go on with, because the epochs of this one are used up; otherwise -1. */
+  /** The producer ID to switch to when a prepared transaction completes with an exhausted epoch, else -1. */
   readonly nextProducerId: number;
-  /** -1 before the first InitProducerId is carried out. */
+  /** -1 before the first InitProducerId. */
   readonly producerEpoch: number;
-  /** The epoch before the last raise that the producer itself asked for; -1 when there is none. Not stored, as in Kafka. */
+  /** The epoch before the last bump that the producer requested, or -1. Not persisted, as in Kafka. */
   readonly lastProducerEpoch: number;
   readonly timeoutMs: number;
   readonly status: TransactionStatus;
   readonly partitions: TransactionPartitions;
-  /** When the transaction began, in ms since 1970; -1 while there is none. */
+  /** The transaction's start time in milliseconds since the Unix epoch, or -1 if there is no transaction. */
   readonly startMs: number;
   readonly lastUpdateMs: number;
-  /** The `transaction.version` that the client runs this transaction by. */
+  /** The `transaction.version` that the client uses for this transaction. */
   readonly clientTransactionVersion: number;
-  /** When the transaction runs out of time, monotonic; undefined when it cannot. Not stored. */
+  /** The monotonic time at which the transaction times out, or undefined if it cannot. Not persisted. */
   readonly deadlineMs: number | undefined;
 }
 
-/** A transactional id that nobody has had before. */
+/** Creates the state of a new transactional ID. */
 export const newTransaction = (
   transactionalId: string,
   producerId: number,
@@ -60,8 +63,8 @@ export const newTransaction = (
   deadlineMs: undefined,
 });
 
-/** Raising this epoch once more would use up the last one. */
+/** Whether another bump would reach the maximum epoch, which is reserved for fencing. */
 export const isEpochExhausted = (epoch: number): boolean => epoch >= MAX_PRODUCER_EPOCH - 1;
 
-/** The last epoch that a producer may have had before its id was replaced. */
+/** The highest epoch that a producer can have before its ID is replaced. */
 export const LAST_USABLE_EPOCH: number = MAX_PRODUCER_EPOCH - 1;

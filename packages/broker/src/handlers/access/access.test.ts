@@ -1,4 +1,4 @@
-// Access rules as clients meet them: what a rule takes away is refused, what it leaves works, request by request.
+// Tests ACL enforcement through the wire protocol, API by API.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { createAclsRequest, createAclsResponse } from '@moldau/protocol/generated/create-acls.ts';
@@ -53,7 +53,7 @@ const SETTINGS = [
   'allow.everyone.if.no.acl.found=true',
 ];
 
-/** Rules for whoever the clients of the simulated world are; ALLOW unless it says otherwise. */
+/** Creates an ACL. By default it is an ALLOW for the anonymous test clients. */
 async function rule(
   client: SimulatedClient,
   resourceType: number,

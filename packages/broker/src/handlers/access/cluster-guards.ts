@@ -1,4 +1,5 @@
-// Guards of what concerns the cluster as a whole: one question, and the whole request is refused or not.
+// ACL checks for APIs that need a permission on the cluster resource. A request is allowed or denied as a
+// whole.
 import type {
   AlterClientQuotasRequest,
   AlterClientQuotasResponse,
@@ -90,7 +91,7 @@ import { CLUSTER_REFUSED } from './refusal-text.ts';
 
 const REFUSED = { errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED, errorMessage: CLUSTER_REFUSED };
 
-/** The whole request needs `operation` on the cluster. */
+/** Creates a guard that requires `operation` on the cluster. */
 function needs<Request, Response>(
   operation: number,
   refuse: (request: Request) => Response,
@@ -207,12 +208,11 @@ export const describeUserScramCredentials = needs<
 >(AclOperation.DESCRIBE, () =>
   newDescribeUserScramCredentialsResponse({
     ...REFUSED,
-    // Kafka says it a second time here, of nobody.
     results: [newDescribeUserScramCredentialsResult({ errorCode: REFUSED.errorCode })],
   }),
 );
 
-/** Everyone may know the brokers; which operations the client may do is another matter. */
+/** Any client may list the brokers. Only the authorized operations are filtered. */
 export const describeCluster: Guard<DescribeClusterRequest, DescribeClusterResponse> = (asking, request) => ({
   allowed: request,
   finish(response) {
@@ -221,7 +221,7 @@ export const describeCluster: Guard<DescribeClusterRequest, DescribeClusterRespo
   },
 });
 
-/** Who may not describe the cluster learns of none. */
+/** Returns the client's authorized cluster operations, or none if it lacks DESCRIBE on the cluster. */
 export function clusterOperations(asking: Asking): number {
   if (!asking.cluster(AclOperation.DESCRIBE)) return 0;
   return asking.operations(CLUSTER_OPERATIONS, ResourceType.CLUSTER, CLUSTER_NAME);

@@ -1,4 +1,5 @@
-// Guards of configs: each resource has its own owner. Those of brokers, their loggers and client metrics belong to the cluster.
+// ACL checks for the config APIs. Topic and group configs need a permission on that resource. Broker, logger
+// and client metrics configs need one on the cluster.
 import {
   newAlterConfigsResourceResponse as newAlterResult,
   type AlterConfigsRequest,

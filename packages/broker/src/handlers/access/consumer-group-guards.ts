@@ -1,4 +1,4 @@
-// Guards of consumer groups: members need READ on their group and must be able to see the topics that they name.
+// Members need READ on their group and DESCRIBE on the topics that they subscribe to.
 import {
   newDescribedGroup,
   type ConsumerGroupDescribeRequest,

@@ -1,13 +1,11 @@
-// What a guard found that the client may not do, until it is known whether it was refused for that: where one of two rights is enough, the first may lack.
-// Those refused are told to the audit.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { AclOperation, ResourceType } from '../../image/acl-binding.ts';
 import type { Actor, Audit } from '../../telemetry/audit.ts';
 import { wordOf } from '../audit/changes.ts';
 
-/** Of one request; what is beyond them shows in the answer only. */
+/** Per request. Further denials appear in the response but are not audited. */
 const MAX_NOTED = 20;
-/** How far an answer is searched for refusals. */
+/** The maximum number of response objects searched for authorization errors. */
 const MAX_SEARCHED = 2000;
 
 const REFUSED_BY: Readonly<Record<number, ErrorCode>> = {
@@ -24,8 +22,12 @@ interface Denial {
   readonly name: string;
 }
 
+/**
+ * Collects a guard's failed ACL checks, and audits those that caused an authorization error in the response.
+ * A failed check alone is not a denial, because some requests need only one of two permissions.
+ */
 export class Denials {
-  /** Undefined: nothing was denied, which is the usual case. */
+  /** Allocated lazily, because most requests have no denials. */
   #noted: Denial[] | undefined;
   #closed = false;
 
@@ -52,7 +54,7 @@ export class Denials {
   }
 }
 
-/** The codes of refusals anywhere in an answer. */
+/** Returns the authorization error codes that occur in a response. */
 function refusalsIn(answer: unknown): ReadonlySet<unknown> {
   const found = new Set<unknown>();
   const open: unknown[] = [answer];

@@ -1,5 +1,5 @@
-// The guard of all requests that describe groups of the newer kinds: the client needs DESCRIBE on the group. Of a group that reads a topic which the client may
-// not see, nothing is told.
+// The shared guard of ConsumerGroupDescribe, ShareGroupDescribe and StreamsGroupDescribe. The client needs
+// DESCRIBE on the group and on every topic that the group uses.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { AclOperation, ResourceType } from '../../image/acl-binding.ts';
 import { GROUP_OPERATIONS } from '../authorized-operations.ts';

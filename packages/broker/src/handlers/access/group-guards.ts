@@ -1,4 +1,5 @@
-// Guards of groups: members need READ on their group, whoever looks on DESCRIBE; offsets need the topic's rules as well.
+// ACL checks. Members need READ on their group. Describing a group needs DESCRIBE, and deleting it needs
+// DELETE.
 import { newDeletableGroupResult } from '@moldau/protocol/generated/delete-groups.ts';
 import type { DeleteGroupsRequest, DeleteGroupsResponse } from '@moldau/protocol/generated/delete-groups.ts';
 import {
@@ -36,10 +37,10 @@ import { GROUP_REFUSED } from './refusal-text.ts';
 
 const errorCode = ErrorCode.GROUP_AUTHORIZATION_FAILED;
 
-/** From this version on JoinGroup can say that there is no protocol. */
+/** From this version, the protocol name in a JoinGroup response is nullable. */
 const NO_PROTOCOL_VERSION = 7;
 
-/** The request of a member, which needs READ on its group. */
+/** Creates a guard that requires READ on the request's group. */
 function member<Request extends { readonly groupId: string }, Response>(
   refuse: (request: Request, context: RequestContext) => Response,
 ): Guard<Request, Response> {
@@ -96,7 +97,7 @@ export const deleteGroups: Guard<DeleteGroupsRequest, DeleteGroupsResponse> = (a
   };
 };
 
-/** Who may describe the cluster sees all groups, others those that they may describe. */
+/** A client with DESCRIBE on the cluster sees all groups. Others see the groups that they may describe. */
 export const listGroups: Guard<ListGroupsRequest, ListGroupsResponse> = (asking, request) =>
   asking.cluster(AclOperation.DESCRIBE)
     ? { allowed: request }

@@ -1,18 +1,20 @@
-// What stands between a client's request and its handler when there is an authorizer: a guard takes out of the request what the client may not
-// do, lets the handler answer the rest, and puts the refusals into its answer.
+// A guard is an API's ACL check. It removes the unauthorized parts of a request, lets the handler process the
+// rest, and adds the authorization errors to the response.
 //
-//   request --guard--> refused: the answer is made of refusals alone
-//                  +-> allowed: what is left --> handler --> answer --finish--> with the refusals, and without what the client may not see
+//   request --guard--> denied:  the response contains only errors
+//                  +-> allowed: filtered request --> handler --> finish(response)
 //
-// So handlers know nothing of access rules, and without an authorizer none of this is called.
+// `finish` adds the errors and removes what the client may not see. Guards run only if an authorizer is
+// configured.
 //
-// Must stay true: what a client may not describe looks as if it did not exist, where Kafka does it so; a refusal is an answer, never a closed
-// connection.
+// Invariants:
+// - Where Kafka does so, a resource that the client may not describe appears not to exist.
+// - A denial produces a response and never closes the connection.
 import { AclOperation, CLUSTER_NAME, ResourceType } from '../../image/acl-binding.ts';
 import type { Api, RequestContext, Services } from '../services.ts';
 import { Denials } from './denials.ts';
 
-/** What the client may do, in the words of guards. */
+/** Checks ACLs for the principal of one request, and records failed checks for the audit log. */
 export class Asking {
   readonly services: Services;
   readonly context: RequestContext;
@@ -40,13 +42,13 @@ export class Asking {
     return this.#may(operation, ResourceType.CLUSTER, CLUSTER_NAME);
   }
 
-  /** Whether there is any topic that the client may write (KIP-679). */
+  /** Returns true if the client has WRITE on any topic (KIP-679). */
   writesSomeTopic(): boolean {
     const { services, context } = this;
     return services.access.maySomewhere(context, AclOperation.WRITE, ResourceType.TOPIC);
   }
 
-  /** Those of `field`'s operations (KIP-430) that the client may do. */
+  /** Filters an authorized-operations bit field (KIP-430) to the operations that the client may perform. */
   operations(field: number, resourceType: number, name: string): number {
     const { services, context } = this;
     let allowed = 0;
@@ -71,7 +73,7 @@ export type Verdict<Request, Response> =
 
 export type Guard<Request, Response> = (asking: Asking, request: Request) => Verdict<Request, Response>;
 
-/** The API behind its guard. */
+/** Wraps an API's handler with its guard. */
 export function guarded<Request, Response>(
   api: Api<Request, Response>,
   guard: Guard<Request, Response>,
@@ -83,7 +85,7 @@ export function guarded<Request, Response>(
       if (!services.access.enabled) return api.handle(services, context, request);
       const denials = new Denials();
       const verdict = guard(new Asking(services, context, denials), request);
-      // What is left out of an answer later was not asked for.
+      // Checks made by `finish` only filter the response, so they are not audited.
       denials.close();
       if ('refused' in verdict) {
         denials.tell(services.audit, context, verdict.refused);
@@ -104,7 +106,7 @@ export function guarded<Request, Response>(
   };
 }
 
-/** What may stay and what not, each in its order. */
+/** Splits items into allowed and denied ones, preserving their order. */
 export function split<Item>(
   items: readonly Item[],
   mayStay: (item: Item) => boolean,

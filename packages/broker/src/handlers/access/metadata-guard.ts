@@ -1,5 +1,5 @@
-// The guard of Metadata: topics that the client may not describe are refused when they are named, and left out when all are asked for; a topic
-// that would be made needs CREATE, on the cluster or on the topic.
+// The ACL check. A topic that the client may not describe is denied if the request names it, and omitted if
+// the request asks for all topics. Auto-creating a topic needs CREATE on the cluster or on the topic.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newMetadataResponseTopic,
@@ -36,7 +36,8 @@ export const metadata: Guard<MetadataRequest, MetadataResponse> = (asking, reque
     }),
   );
   const all = request.topics === null || request.topics.length === 0;
-  // Before version 1 no names stand for all topics: where all that were named are refused, one of them has to stay, and must not be made.
+  // In version 0, an empty list means all topics. If all named topics are denied, keep one in the request and
+  // prevent its creation.
   const emptied = !all && kept.length === 0;
   return {
     allowed: emptied
@@ -48,7 +49,7 @@ export const metadata: Guard<MetadataRequest, MetadataResponse> = (asking, reque
         : response.topics.filter(({ name }) => name === null || !all || describes(asking, name));
       response.topics = [...seen, ...refusals];
       if (request.includeTopicAuthorizedOperations) {
-        // Of topics that there are not, too.
+        // This includes topics that do not exist.
         for (const topic of seen)
           if (topic.name !== null) topic.topicAuthorizedOperations = topicOperations(asking, topic.name);
       }

@@ -1,4 +1,4 @@
-// Guards of committed offsets: the group's rules first, then those of each topic.
+// ACL checks. The group is checked first, then each topic.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newOffsetCommitResponse,
@@ -29,16 +29,16 @@ import { uuidToString } from '@moldau/protocol/uuid.ts';
 import { AclOperation } from '../../image/acl-binding.ts';
 import { split, type Asking, type Guard } from './guard.ts';
 
-/** From these versions on topics are named by id. */
+/** From these versions, topics are identified by ID. */
 const COMMIT_BY_ID_VERSION = 10;
 const TXN_COMMIT_BY_ID_VERSION = 6;
 const FETCH_BY_ID_VERSION = 10;
-/** From this version on OffsetFetch can refuse a group as a whole. */
+/** From this version, OffsetFetch has a top-level error code. */
 const FETCH_REFUSED_VERSION = 2;
-/** From this version on OffsetFetch asks for several groups. */
+/** From this version, OffsetFetch can request several groups. */
 const FETCH_GROUPS_VERSION = 8;
 
-/** Undefined for an id that nobody has: that is for the handler to say. */
+/** Returns undefined for an unknown topic ID, which the handler reports. */
 function nameOf(
   asking: Asking,
   { name, topicId }: { readonly name: string; readonly topicId: Uint8Array },

@@ -1,4 +1,5 @@
-// The guard of Produce: a transaction needs WRITE on its id, each topic WRITE on itself.
+// The ACL check of Produce. Each topic needs WRITE. Transactional batches also need WRITE on the
+// transactional ID.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newPartitionProduceResponse,
@@ -13,7 +14,7 @@ import { isTransactional } from '../produce-transaction.ts';
 import { split, type Guard } from './guard.ts';
 import { TOPIC_REFUSED, TRANSACTIONAL_ID_REFUSED } from './refusal-text.ts';
 
-/** From this version on topics are named by id. */
+/** From this version, topics are identified by ID. */
 const TOPIC_IDS_VERSION = 13;
 
 export const produce: Guard<ProduceRequest, ProduceResponse> = (asking, request) => {
@@ -30,7 +31,7 @@ export const produce: Guard<ProduceRequest, ProduceResponse> = (asking, request)
     if (!writes) return false;
     const known =
       asking.context.apiVersion < TOPIC_IDS_VERSION ? name : topicNamesById.get(uuidToString(topicId));
-    // What does not exist is for the handler to say.
+    // The handler reports unknown topic IDs.
     return known === undefined || asking.topic(AclOperation.WRITE, known);
   });
   const why = writes

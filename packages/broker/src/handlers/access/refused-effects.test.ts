@@ -1,4 +1,4 @@
-// A refusal is not only an answer: nothing of what was refused has happened.
+// Tests that a denied request has no side effects.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';

@@ -1,4 +1,5 @@
-// Guards of share groups: members need READ on their group (and on topics: the handler looks at each partition); the state that brokers keep of them is theirs.
+// ACL checks for the share APIs. Members need READ on their group. The handlers check READ on each topic. The
+// share coordinator's APIs need CLUSTER_ACTION.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newShareAcknowledgeResponse,
@@ -70,7 +71,7 @@ interface StateRequest {
   }[];
 }
 
-/** Each partition of the request is refused. */
+/** Requires CLUSTER_ACTION. On denial, every partition in the request gets the error. */
 export function betweenBrokers<Request extends StateRequest, Response>(
   ...[asking, request]: Parameters<Guard<Request, Response>>
 ): ReturnType<Guard<Request, Response>> {

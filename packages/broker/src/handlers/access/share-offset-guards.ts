@@ -1,4 +1,5 @@
-// Guards of the offsets of share groups: who looks needs DESCRIBE on the group, who moves them READ, who deletes them DELETE; and the right to see, or read, each topic.
+// ACL checks. Describing offsets needs DESCRIBE on the group and on each topic. Altering them needs READ on
+// the group, and deleting them needs DELETE. Both also need READ on each topic.
 import {
   newAlterShareGroupOffsetsResponse,
   type AlterShareGroupOffsetsRequest,
@@ -40,7 +41,7 @@ export const describeShareGroupOffsets: Guard<
           asking.topic(AclOperation.DESCRIBE, topicName),
         );
         group.topics = seen;
-        // Who did not name a topic does not hear of it.
+        // If the request named no topics, omit the denied ones instead of revealing them.
         if (asked === undefined) continue;
         for (const { topicName, partitions } of unseen)
           group.topics.push({
@@ -71,7 +72,7 @@ export const alterShareGroupOffsets: Guard<AlterShareGroupOffsetsRequest, AlterS
   return {
     allowed: { ...request, topics: kept },
     finish(response) {
-      // What is said of the whole group is said of no topic.
+      // A response with a group-level error lists no topics.
       if (response.errorCode !== ErrorCode.NONE) return;
       for (const { topicName, partitions } of refused)
         response.responses.push({

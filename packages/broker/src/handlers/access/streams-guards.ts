@@ -1,4 +1,4 @@
-// Guards of streams groups: members need READ on their group and must be able to see every topic of their topology.
+// Members need READ on their group and DESCRIBE on every topic in their topology.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newDescribedGroup,

@@ -1,5 +1,5 @@
-// Guards of topics: each topic of a request has its own rules. A topic that the client may not even describe is not told from one that is
-// not there, where it was asked for by id.
+// ACL checks for APIs that operate on topics. Each topic is checked separately. If a client requests a topic
+// by ID and may not describe it, the response does not reveal its name.
 import {
   newCreatePartitionsTopicResult,
   type CreatePartitionsRequest,
@@ -95,13 +95,17 @@ export const createPartitions: Guard<CreatePartitionsRequest, CreatePartitionsRe
   };
 };
 
-/** DELETE on the cluster is for all topics. Who may describe a topic learns that there is none; who may not learns nothing but that he may not. */
+/**
+ * DELETE on the cluster covers all topics. Only a client that may describe a topic learns that it does not
+ * exist.
+ */
 export const deleteTopics: Guard<DeleteTopicsRequest, DeleteTopicsResponse> = (asking, request) => {
   const { topics, topicNamesById } = asking.services.metadata.image;
   const deletesAll = asking.cluster(AclOperation.DELETE);
   const deletes = (name: string): boolean => deletesAll || asking.topic(AclOperation.DELETE, name);
   const describes = (name: string): boolean => deletesAll || asking.topic(AclOperation.DESCRIBE, name);
-  // That there is none is said here: by the time that the handler decides there may be one.
+  // Report a missing topic here. If it were passed to the handler, it could be created in the meantime and
+  // then deleted without permission.
   const refusalOf = (name: string) =>
     newDeletableTopicResult({ ...(!topics.has(name) && describes(name) ? UNKNOWN_NAME : REFUSED), name });
   const byName = split(request.topicNames, deletes);
@@ -160,7 +164,6 @@ export const offsetForLeaderEpoch: Guard<OffsetForLeaderEpochRequest, OffsetForL
   asking,
   request,
 ) => {
-  // Followers ask it too, of any topic.
   const isBroker = asking.cluster(AclOperation.CLUSTER_ACTION);
   const { kept, refused } = split(
     request.topics,
@@ -202,7 +205,7 @@ export const describeTopicPartitions: Guard<
   DescribeTopicPartitionsResponse
 > = (asking, request) => {
   const describes = (name: string): boolean => asking.topic(AclOperation.DESCRIBE, name);
-  // None named: all that may be described. The handler takes a list without names for all of them, so there must be one.
+  // An empty list means all topics, so replace it with the topics that the client may describe.
   const asked =
     request.topics.length > 0
       ? request.topics

@@ -1,5 +1,5 @@
-// Guards of transactions and of coordinators: WRITE on the transactional id for whoever runs the transaction, DESCRIBE for whoever looks on. What
-// brokers ask of each other needs CLUSTER_ACTION.
+// ACL checks for the transaction APIs. Running a transaction needs WRITE on its transactional ID, and
+// inspecting it needs DESCRIBE. Inter-broker requests need CLUSTER_ACTION.
 import {
   newAddOffsetsToTxnResponse,
   type AddOffsetsToTxnRequest,
@@ -51,14 +51,12 @@ import { AclOperation } from '../../image/acl-binding.ts';
 import { split, type Asking, type Guard } from './guard.ts';
 import { CLUSTER_REFUSED, GROUP_REFUSED, TRANSACTIONAL_ID_REFUSED } from './refusal-text.ts';
 
-/** From this version on AddPartitionsToTxn is a request of brokers. */
+/** From this version, only brokers send AddPartitionsToTxn. */
 const BROKERS_VERSION = 4;
-/** From this version on FindCoordinator asks for several keys. */
 const BATCHED_VERSION = 4;
 const GROUP = 0;
 const TRANSACTION = 1;
 const SHARE = 2;
-/** By key type. */
 const COORDINATOR_DENIED = [
   { errorCode: ErrorCode.GROUP_AUTHORIZATION_FAILED, errorMessage: GROUP_REFUSED },
   { errorCode: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, errorMessage: TRANSACTIONAL_ID_REFUSED },
@@ -70,7 +68,6 @@ export const findCoordinator: Guard<FindCoordinatorRequest, FindCoordinatorRespo
   const may = (key: string): boolean => {
     if (keyType === GROUP) return asking.group(AclOperation.DESCRIBE, key);
     if (keyType === TRANSACTION) return asking.transactionalId(AclOperation.DESCRIBE, key);
-    // Only brokers use the share coordinator, and looking it up creates __share_group_state.
     return keyType !== SHARE || asking.cluster(AclOperation.CLUSTER_ACTION);
   };
   const refusal = COORDINATOR_DENIED[keyType];
@@ -88,7 +85,10 @@ export const findCoordinator: Guard<FindCoordinatorRequest, FindCoordinatorRespo
   };
 };
 
-/** Without a transactional id: who may write any topic may be idempotent (KIP-679), or whoever was allowed to be by the older rule. */
+/**
+ * An idempotent producer without a transactional ID needs WRITE on any topic (KIP-679) or IDEMPOTENT_WRITE on
+ * the cluster.
+ */
 export const initProducerId: Guard<InitProducerIdRequest, InitProducerIdResponse> = (asking, request) => {
   const refuse = (errorCode: ErrorCode) => ({
     refused: newInitProducerIdResponse({ errorCode, producerId: -1, producerEpoch: -1 }),
@@ -115,7 +115,7 @@ const byBroker: Guard<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse> = (
         refused: newAddPartitionsToTxnResponse({ errorCode: ErrorCode.CLUSTER_AUTHORIZATION_FAILED }),
       };
 
-/** One topic that may not be written refuses the whole request: nothing is added. */
+/** If any topic is denied, no partition is added. */
 const byClient: Guard<AddPartitionsToTxnRequest, AddPartitionsToTxnResponse> = (asking, request) => {
   const { v3AndBelowTransactionalId: id, v3AndBelowTopics: topics } = request;
   const answer = (errorOf: (name: string) => ErrorCode) =>
@@ -155,7 +155,7 @@ export const endTxn: Guard<EndTxnRequest, EndTxnResponse> = (asking, request) =>
     : { refused: newEndTxnResponse({ errorCode: ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED }) };
 
 export const writeTxnMarkers: Guard<WriteTxnMarkersRequest, WriteTxnMarkersResponse> = (asking, request) => {
-  // Administrators abort hanging transactions with it.
+  // ALTER lets administrators abort hanging transactions.
   if (asking.cluster(AclOperation.ALTER) || asking.cluster(AclOperation.CLUSTER_ACTION))
     return { allowed: request };
   const errorCode = ErrorCode.CLUSTER_AUTHORIZATION_FAILED;
@@ -181,7 +181,7 @@ export const writeTxnMarkers: Guard<WriteTxnMarkersRequest, WriteTxnMarkersRespo
 const describesTransaction = (asking: Asking, id: string): boolean =>
   asking.transactionalId(AclOperation.DESCRIBE, id);
 
-/** Topics that the client may not describe are left out of what it sees of a transaction. */
+/** Omits topics that the client may not describe. */
 export const describeTransactions: Guard<DescribeTransactionsRequest, DescribeTransactionsResponse> = (
   asking,
   request,

@@ -1,4 +1,4 @@
-// What the audit hears of requests: what was done, and what was refused, each once; nothing of what was only asked.
+// Tests that changes and denials are audited exactly once, and that reads are not.
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
 import {
@@ -26,7 +26,7 @@ const SETTINGS = [
   'allow.everyone.if.no.acl.found=true',
 ];
 
-/** What the audit of the broker is told from now on. */
+/** Captures the broker's audit calls from now on. */
 function listened({ services: { audit } }: Broker): string[] {
   const heard: string[] = [];
   for (const method of ['done', 'doneOften'] as const)

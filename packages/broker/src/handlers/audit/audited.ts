@@ -1,8 +1,11 @@
-// An API whose changes are told to the audit, where there is an authorizer: without one nobody has a name. The guards tell of refusals (access/guard.ts).
 import { BROKER_PRINCIPAL } from '../../security/acls/access.ts';
 import type { AnyApi } from '../services.ts';
 import { changesOf } from './changes.ts';
 
+/**
+ * Wraps an API so that its changes are written to the audit log. Auditing is active only with an authorizer.
+ * The guards audit denials.
+ */
 export function audited(api: AnyApi): AnyApi {
   const changes = changesOf(api.request.apiKey);
   if (changes === undefined) return api;

@@ -1,4 +1,5 @@
-// What requests change, in the words of the audit: by API, from the request and its answer, only what was done. Names of things and of settings, never values.
+// Derives audit log entries from requests and their responses, per API. Only successful changes are audited.
+// Entries name resources and configs, but never contain config values.
 import { ApiKey, uuidToString } from '@moldau/protocol';
 import type {
   AlterClientQuotasRequest,
@@ -43,7 +44,7 @@ import { ConfigResourceType } from '../../settings/config-resource.ts';
 export interface Change {
   readonly action: string;
   readonly what: readonly string[];
-  /** Clients may do it all the time. */
+  /** Set for actions that clients may perform constantly. */
   readonly often?: boolean;
 }
 
@@ -55,7 +56,7 @@ function changes<Request, Response>(apiKey: number, of: ChangesOf<Request, Respo
   TABLE.set(apiKey, of);
 }
 
-/** How the changes of an API are told; undefined: it changes nothing that the audit has. */
+/** Returns the function that derives an API's audit entries, or undefined if the API is not audited. */
 export function changesOf(apiKey: number): ChangesOf<unknown, unknown> | undefined {
   return TABLE.get(apiKey) as ChangesOf<unknown, unknown> | undefined;
 }
@@ -100,7 +101,10 @@ changes<unknown, AlterPartitionReassignmentsResponse>(
   ],
 );
 
-/** Of both ways to alter settings; which settings, and not to what: a value may be a password. */
+/**
+ * For AlterConfigs and IncrementalAlterConfigs. Lists only the config names, because a value may be a
+ * password.
+ */
 const settings: ChangesOf<AlterConfigsRequest, AlterConfigsResponse> = (
   { validateOnly, resources },
   { responses },
@@ -148,7 +152,7 @@ changes<AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse>(
     ];
   },
 );
-/** Told by the id of the token, which is no secret. */
+/** Tokens are identified by their ID, which is not secret. */
 changes<unknown, CreateDelegationTokenResponse>(ApiKey.CreateDelegationToken, (_, response) => [
   {
     action: 'token.create',
@@ -191,7 +195,7 @@ changes<OffsetDeleteRequest, OffsetDeleteResponse>(
   ],
 );
 
-/** Who is no member of the group: an administrator, or a program that reads without others. */
+/** Audits only commits from non-members: administrators and standalone consumers. */
 changes<OffsetCommitRequest, OffsetCommitResponse>(
   ApiKey.OffsetCommit,
   ({ groupId, memberId }, { topics }) => [
@@ -238,7 +242,7 @@ interface Rule {
   readonly permissionType: number;
 }
 
-/** `User:alice allow read topic orders* from *` */
+/** Formats an ACL like `User:alice allow read topic orders* from *`. */
 function ruleText(rule: Rule): string {
   const ending = rule.patternType === PatternType.PREFIXED ? '*' : '';
   return [
@@ -252,7 +256,7 @@ function ruleText(rule: Rule): string {
   ].join(' ');
 }
 
-/** `ALTER_CONFIGS` is alter-configs. */
+/** Returns the name of an enum code in kebab case, such as `alter-configs`. */
 export function wordOf(codes: Readonly<Record<string, number>>, code: number): string {
   const name = Object.entries(codes).find(([, each]) => each === code)?.[0] ?? String(code);
   return name.toLowerCase().replaceAll('_', '-');

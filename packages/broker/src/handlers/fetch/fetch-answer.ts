@@ -1,4 +1,5 @@
-// From what was read to the Fetch answer: grouped by topic, and in a session only the partitions that have something new to say.
+// Builds the Fetch response from the partition reads. An incremental response includes only partitions that
+// have changed.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newAbortedTransaction,
@@ -16,10 +17,10 @@ import type { FetchSession } from './fetch-session.ts';
 import { TARGETS_BETWEEN_PAUSES, type FetchTopic } from './fetch-targets.ts';
 import type { FetchLimits, FetchPass, TargetRead } from './read-targets.ts';
 
-/** From this version on the answer names the current leader to who asked the wrong broker (KIP-951). */
+/** From this version, the response can name the current leader (KIP-951). */
 const LEADER_VERSION = 16;
 
-/** Builds the answer; `noteAnswered` has to follow when it is sent. */
+/** Builds the response. If it is sent, the caller must then call `recordResponseInSession`. */
 export async function fetchAnswer(
   services: Services,
   { apiVersion: version, connection }: RequestContext,
@@ -61,9 +62,9 @@ function hasNews(read: TargetRead): boolean {
   );
 }
 
-/** Notes in the session what the client has been told. */
+/** Records in the session what the response reported to the client. */
 export function noteAnswered(pass: FetchPass, session: FetchSession, incremental: boolean): void {
-  // A partition with news changes its place in the session, not what there is to say about others.
+  // Moving one partition within the session does not affect whether the others have changed.
   for (const read of pass.reads) if (!incremental || hasNews(read)) noteTold(session, read);
 }
 
@@ -75,7 +76,9 @@ function noteTold(session: FetchSession, read: TargetRead): void {
   if (read.slice.byteLength > 0) session.targets.rotate(target);
 }
 
-/** The topics of an answer, each once. Reads of a topic mostly come together, but a session mixes them. */
+/**
+ * Groups partition responses by topic. A topic's reads are usually adjacent, but a session interleaves them.
+ */
 class AnsweredTopics {
   readonly #response: FetchResponse;
   readonly #known = new Map<FetchTopic, FetchableTopicResponse>();

@@ -1,19 +1,19 @@
-// Whether the answer to a fetch may be sent as far as quotas go. One that may not is replaced by an empty one, which tells the client to wait
-// (KIP-219): so the bytes that a client gets in a second never exceed its quota, however large its fetches are. What was not sent does not
-// count, and the client asks for it again.
+// Fetch quotas. A response that would exceed the quota is replaced by an empty one with a throttle time
+// (KIP-219), so a client cannot exceed its rate with large fetches. The withheld bytes are not counted, and
+// the client fetches them again.
 import { Writer } from '@moldau/protocol';
 import { fetchResponse, type FetchResponse } from '@moldau/protocol/generated/fetch.ts';
 import type { RequestContext, Services } from '../services.ts';
 
-/** Kafka counts the length before the answer too. */
+/** Kafka counts the length prefix too. */
 const LENGTH_SIZE = 4;
 
-/** The most bytes that one fetch of the client may get: more would always be held back. */
+/** Returns the largest response that the client's quota could ever allow. */
 export function fetchableBytes({ quotas }: Services, context: RequestContext): number {
   return quotas.active ? Math.trunc(quotas.fetchable(context)) : Number.POSITIVE_INFINITY;
 }
 
-/** Counts the answer; true: the client has to wait first, and is told so. */
+/** Records the response against the quota. Returns true, and throttles the client, if it must be withheld. */
 export function exceedsQuota(
   { quotas, clock }: Services,
   context: RequestContext,
@@ -21,7 +21,7 @@ export function exceedsQuota(
 ): boolean {
   if (!quotas.active) return false;
   const workMs = context.throttleForWork();
-  // Without a limit on its bytes nobody need know how many there are.
+  // Without a byte rate quota, there is no need to compute the size.
   if (quotas.fetchable(context) === Number.POSITIVE_INFINITY) return workMs > 0;
   const bytes = sizeOf(response, context.apiVersion);
   const nowMs = clock.monotonic();

@@ -1,23 +1,28 @@
-// The fetch sessions of one broker. They are an optimisation: a client that gets none is served by full fetches, and one whose session is gone begins
-// a new one. So a session never outlives its connection, and there are limits:
+// The fetch sessions of one broker. Sessions are only an optimization: a client without one sends full
+// fetches, and a client whose session is evicted creates a new one. A session therefore never outlives its
+// connection, and the cache is limited:
 //
-//   sessions     `max.incremental.fetch.session.cache.slots`; of one connection SESSIONS_OF_CONNECTION
-//   partitions   of all sessions together, as far as `moldau.memory.max.bytes` allows; of one a quarter of them
+// - Sessions: `max.incremental.fetch.session.cache.slots` in total, and MAX_SESSIONS_PER_CONNECTION.
+// - Partitions: a total derived from `moldau.memory.max.bytes`, and a quarter of that per session.
 //
 // Invariants: there are never more sessions than slots. A session used within the last two minutes is evicted
-// for a smaller one only if its client holds more than a fair share (fairness/fair-pool.ts). When there are too
+// for a smaller one only if its client holds more than a fair share (fairness/fair-pool.ts). When there are
+// too
 // many partitions, the largest session is evicted first.
 import type { Random } from '@moldau/runtime';
 import { FairPool, holderOf, type PoolClient } from '../../fairness/fair-pool.ts';
 import { FetchSession } from './fetch-session.ts';
 import type { FetchTargets } from './fetch-targets.ts';
 
-/** `min.incremental.fetch.session.eviction.ms`: a session that was idle this long gives way to any new one. */
+/**
+ * Kafka's `min.incremental.fetch.session.eviction.ms`. Any new session may evict one that has been idle this
+ * long.
+ */
 export const SESSION_EVICTION_MS = 120_000;
-/** Clients have one; more of one connection push out its oldest. */
+/** Clients normally have one. Exceeding the limit evicts the connection's oldest session. */
 export const SESSIONS_OF_CONNECTION = 8;
 
-/** Who a session belongs to: the connection that used it last. */
+/** A session belongs to the connection that used it last. */
 export interface SessionOwner extends PoolClient {
   onClosed(callback: () => void): () => void;
 }
@@ -29,7 +34,7 @@ interface Owned {
 
 export interface SessionLimits {
   readonly slots: number;
-  /** Of all sessions together. */
+  /** Across all sessions. */
   readonly maxPartitions: number;
 }
 
@@ -40,7 +45,7 @@ export class FetchSessionCache {
   readonly #sessions = new Map<number, FetchSession>();
   readonly #owners = new Map<object, Owned>();
   readonly #ownerOf = new Map<FetchSession, object>();
-  /** What each session counts for: its targets may have changed since. */
+  /** The weight that each session was last counted with. Its partitions may have changed since. */
   readonly #sizes = new Map<FetchSession, number>();
   readonly #slots = new FairPool<FetchSession>();
   #partitions = 0;
@@ -54,7 +59,7 @@ export class FetchSessionCache {
     return this.#sessions.size;
   }
 
-  /** Of all sessions together. */
+  /** The total weight of all sessions, in partitions. */
   get partitions(): number {
     return this.#partitions;
   }
@@ -63,7 +68,7 @@ export class FetchSessionCache {
     return this.#sessions.get(id);
   }
 
-  /** The session was used by `owner`, and its partitions may have changed. */
+  /** Marks the session as used by `owner` and recounts its partitions. */
   used(session: FetchSession, owner: SessionOwner): void {
     if (!this.#sessions.delete(session.id)) return;
     this.#sessions.set(session.id, session);
@@ -86,7 +91,7 @@ export class FetchSessionCache {
     this.#disown(session);
   }
 
-  /** A new session over `targets`, or undefined when there is no room. */
+  /** Creates a session, or returns undefined if the cache is full. */
   create(
     usesTopicIds: boolean,
     targets: FetchTargets,

@@ -39,7 +39,7 @@ async function targetsOf(asked: FetchRequest): Promise<FetchTargets> {
   return targets;
 }
 
-/** Asks for so many partitions. */
+/** Creates targets for this many partitions. */
 const targetsOver = (partitions: number): Promise<FetchTargets> =>
   targetsOf(request(Object.fromEntries(Array.from({ length: partitions }, (_, i) => [i, 0]))));
 
@@ -153,7 +153,7 @@ test('the partitions of all sessions are bounded: the largest goes, never for on
   assert.equal(newCache(100, 1000).create(true, await targetsOver(251), 0, new Owner()), undefined);
   const small = await newSession(cache, { 0: 0 });
   assert.deepEqual([cache.size, cache.partitions], [4, 751]);
-  // A session that grows is counted as it is.
+  // A session that grows is recounted.
   const growing = request(Object.fromEntries(Array.from({ length: 249 }, (_, i) => [i, 0])));
   await small.targets.take(growing, VERSION, goOn);
   cache.used(small, new Owner());

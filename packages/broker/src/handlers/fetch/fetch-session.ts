@@ -1,14 +1,15 @@
-// A fetch session (KIP-227): what a consumer asked for stays here, so that a fetch names only what changed and is answered only with
-// what is new.
+// A fetch session (KIP-227) remembers a consumer's partitions, so that requests and responses contain only
+// changes.
 //
 //   client                                     broker
-//   full fetch, id 0, epoch 0      -------->   creates session 7           --> all partitions, session id 7
-//   id 7, epoch 1, changes only    -------->   updates the session         --> partitions with news only
+//   full fetch, id 0, epoch 0      -------->   creates session 7     --> all partitions, session id 7
+//   id 7, epoch 1, changes only    -------->   updates the session   --> changed partitions only
 //   id 7, epoch 2 ...
-//   id 7, epoch -1                 -------->   closes it, full answer
+//   id 7, epoch -1                 -------->   closes the session    --> all partitions
 //
-// Must stay true: the order of partitions rotates (those that gave data go to the back), so that none starves;
-// an epoch is accepted once.
+// Invariants:
+// - A partition that returned data moves to the back, so no partition starves.
+// - Each epoch is accepted once.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { FetchRequest } from '@moldau/protocol/generated/fetch.ts';
 import { TOPIC_IDS_VERSION, type FetchTargets } from './fetch-targets.ts';
@@ -38,7 +39,10 @@ export class FetchSession {
     return this.#epoch;
   }
 
-  /** Whether an incremental request is the next one; its changes are then to be taken into `targets`. NONE, or why the client must begin a new session. */
+  /**
+   * Validates an incremental request and advances the epoch. On NONE, the caller applies the request to
+   * `targets`. On an error, the client must start a new session.
+   */
   accept(request: FetchRequest, version: number, nowMs: number): ErrorCode {
     if (request.sessionEpoch !== this.#epoch) return ErrorCode.INVALID_FETCH_SESSION_EPOCH;
     if (this.usesTopicIds !== version >= TOPIC_IDS_VERSION) return ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR;

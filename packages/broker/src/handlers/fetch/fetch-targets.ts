@@ -1,30 +1,32 @@
-// The partitions that a fetch is about, each once, in the order in which they are read.
+// The partitions of a fetch, without duplicates, in the order in which they are read. They are also indexed
+// by topic and partition.
 //
-//   topic by name or id --> partition by index --> target          to find one
-//   target, target, target ...                                     the order: who gave data goes behind the others
-//
-// What is the same for all partitions of a topic is kept once: a session over 100,000 partitions lies in memory as long as its client does.
+// Per-topic data is stored once, because a session with 100,000 partitions stays in memory as long as its
+// client is connected.
 import { uuidToString } from '@moldau/protocol';
 import type { FetchPartition, FetchRequest } from '@moldau/protocol/generated/fetch.ts';
 
-/** What one partition of a fetch takes in memory, in bytes, at most: measured, and rounded up. */
+/** The memory used per partition, measured and rounded up. */
 export const TARGET_BYTES = 320;
-/** Likewise a topic: its name is kept twice, with up to two bytes a letter. */
+/** The memory used per topic. The name is stored twice, with up to two bytes per character. */
 const topicBytes = (name: string): number => 256 + 4 * name.length;
 
-/** Version 13 names topics by id. */
+/** From this version, topics are identified by ID. */
 export const TOPIC_IDS_VERSION = 13;
 
-/** A topic as the client names it. Names are resolved anew at each fetch: a topic may go and come. */
+/**
+ * A topic as the client identified it. It is resolved on every fetch, because it may be deleted and
+ * recreated.
+ */
 export interface FetchTopic {
-  /** '' from version 13 on. */
+  /** Empty from version 13. */
   readonly name: string;
   readonly id: Uint8Array;
-  /** The id as text, or '' when the request names topics. */
+  /** The ID as a string. Empty if the request uses names. */
   readonly idText: string;
 }
 
-/** One partition of a fetch, as last asked for. */
+/** One partition of a fetch, with its most recently requested parameters. */
 export interface FetchTarget {
   readonly topic: FetchTopic;
   readonly index: number;
@@ -32,10 +34,10 @@ export interface FetchTarget {
   maxBytes: number;
   currentLeaderEpoch: number;
   lastFetchedEpoch: number;
-  /** What the client was last told; -1 before the first answer. */
+  /** The value in the last response. -1 before the first response. */
   toldHighWatermark: number;
   toldLogStartOffset: number;
-  /** The last answer was an error: the next one is sent whatever it is. */
+  /** True if the last response had an error. The next response then always includes the partition. */
   toldError: boolean;
 }
 
@@ -44,10 +46,10 @@ interface TargetsOfTopic {
   readonly byIndex: Map<number, FetchTarget>;
 }
 
-/** Asked between two pieces of long work; undefined: go on. */
+/** Called between steps of long work. Returns a promise to await, or undefined to continue. */
 export type Pause = () => Promise<void> | undefined;
 
-/** So many partitions are looked at between two questions whether others should get in between. */
+/** The number of partitions processed between yields. */
 export const TARGETS_BETWEEN_PAUSES = 128;
 
 export class FetchTargets implements Iterable<FetchTarget> {
@@ -59,7 +61,7 @@ export class FetchTargets implements Iterable<FetchTarget> {
     return this.#order.size;
   }
 
-  /** It takes as much memory as so many partitions. */
+  /** The memory use, in units of one partition. */
   get weight(): number {
     return this.size + Math.floor(this.#topicBytes / TARGET_BYTES);
   }
@@ -68,7 +70,7 @@ export class FetchTargets implements Iterable<FetchTarget> {
     return this.#order.values();
   }
 
-  /** Takes in what the request asks for. A partition that it names twice counts as asked for last. */
+  /** Adds or updates the request's partitions. If a partition is listed twice, the last entry wins. */
   async take(request: FetchRequest, version: number, pause: Pause): Promise<void> {
     let done = 0;
     for (const asked of request.topics) {
@@ -82,7 +84,7 @@ export class FetchTargets implements Iterable<FetchTarget> {
     }
   }
 
-  /** Drops what an incremental request does not want any more. */
+  /** Removes the partitions in `forgottenTopicsData`. */
   async forget(request: FetchRequest, version: number, pause: Pause): Promise<void> {
     let done = 0;
     for (const forgotten of request.forgottenTopicsData) {
@@ -95,7 +97,7 @@ export class FetchTargets implements Iterable<FetchTarget> {
     }
   }
 
-  /** Moves a partition that gave data behind all others. */
+  /** Moves a partition to the back. Called when it has returned data. */
   rotate(target: FetchTarget): void {
     if (this.#order.delete(target)) this.#order.add(target);
   }
@@ -105,7 +107,7 @@ export class FetchTargets implements Iterable<FetchTarget> {
     const key = keyOf(name, idText);
     const known = this.#topics.get(key);
     if (known !== undefined) return known;
-    // The id is a view of the request, which must not stay in memory for it.
+    // Copy the ID, because a view would keep the whole request in memory.
     const topic = {
       topic: { name, id: new Uint8Array(id), idText },
       byIndex: new Map<number, FetchTarget>(),

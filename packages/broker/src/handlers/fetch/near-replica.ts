@@ -1,15 +1,16 @@
-// Reading from a broker near the client (KIP-392). The client says in which rack it is; the leader names a replica there, if it is not there itself, and that one
-// serves what it has followed.
+// Fetching from the closest replica (KIP-392). If the leader is not in the client's rack, it redirects the
+// client to a replica that is.
 //
-// Must stay true: in a cluster a compacted topic is read at its leader. Nobody else hears of a compaction: he would tell of aborted transactions whose markers
-// are gone, or hand out records from his cache of whose abort nothing is known any more.
+// Invariants: on the cluster engine, compacted topics are read only from the leader. Followers are not
+// notified of compaction. They could report aborted transactions whose markers are gone, or serve cached
+// records that are no longer known to be aborted.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { MetadataImage, PartitionImage } from '../../image/image.ts';
 import { topicConfigOf } from '../../settings/topic-config.ts';
 import { ledPartition, type LedPartition } from '../led-partition.ts';
 import type { Services } from '../services.ts';
 
-/** The broker that a client in `rack` should read from instead of this one; -1 for none. */
+/** Returns the broker that a client in `rack` should read from instead of this one, or -1. */
 export function nearReplica(
   services: Services,
   topic: string,
@@ -23,7 +24,7 @@ export function nearReplica(
   return isr.find((id) => brokers.get(id)?.rack === rack) ?? -1;
 }
 
-/** The partition, if this broker leads it or a client in `rack` may read it here all the same. */
+/** Returns the partition if this broker leads it, or may serve it as a follower to a client in `rack`. */
 export function readablePartition(
   services: Services,
   topic: string,
@@ -38,13 +39,13 @@ export function readablePartition(
   if (image === undefined || found === undefined || !image.replicas.includes(brokerId)) return led;
   if (staysWithLeader(services, topic)) return led;
   const partition = partitions.followed(found, index);
-  // It is being opened: the client asks again.
+  // The partition is still being opened. The client will retry.
   if (partition === undefined)
     return { error: ErrorCode.OFFSET_NOT_AVAILABLE, partition, image, topic: found };
   return { error: ErrorCode.NONE, partition, image, topic: found };
 }
 
-/** By topic: to work its settings out takes longer than the rest of a fetch. */
+/** Cached per topic, because resolving a topic's config takes longer than the rest of a fetch. */
 const compacted = new WeakMap<MetadataImage, Map<string, boolean>>();
 
 function staysWithLeader({ partitions, metadata: { image }, settings }: Services, topic: string): boolean {

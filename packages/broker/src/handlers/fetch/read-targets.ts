@@ -1,7 +1,9 @@
-// One pass of a fetch over its partitions: what is there now, within the limits of the request.
+// Reads each partition of a fetch once, within the request's byte limits.
 //
-// Must stay true (KIP-74): the first partition with data gives at least one whole batch, however large; all else fits the limits;
-// a partition is read up to its high watermark (read_uncommitted) or last stable offset (read_committed), never beyond.
+// Invariants:
+// - The first partition with data returns at least one whole batch, however large. Everything else fits the
+//   limits (KIP-74).
+// - A read never passes the high watermark (read_uncommitted) or the last stable offset (read_committed).
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { batchNextOffset, batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
 import type { AbortedTransaction } from '../../log/aborted-transaction.ts';
@@ -17,11 +19,11 @@ import { UpcomingReads } from './upcoming-reads.ts';
 export interface FetchLimits {
   readonly maxBytes: number;
   readonly readCommitted: boolean;
-  /** Where the client is, if it says so: it reads from a replica there (KIP-392). */
+  /** The client's rack (KIP-392), or an empty string. */
   readonly rack: string;
-  /** Whether the client may read the topic, now: a session remembers partitions longer than rules last. */
+  /** Checked on every fetch, because ACLs can change during a session. */
   mayRead(topic: string): boolean;
-  /** Asked from time to time where there are many partitions. */
+  /** Called periodically while reading many partitions. */
   readonly pause: Pause;
 }
 
@@ -33,28 +35,31 @@ export interface TargetRead {
   readonly lastStableOffset: number;
   readonly logStartOffset: number;
   readonly diverging: { readonly epoch: number; readonly endOffset: number } | undefined;
-  /** The broker that the client should read from instead; -1: this one. */
+  /** The broker that the client should read from instead, or -1. */
   readonly nearReplica: number;
   readonly slice: LogSlice;
-  /** With read_committed: the transactions whose records in the slice do not count. */
+  /** The aborted transactions that overlap the slice. Set only for read_committed. */
   readonly aborted: readonly AbortedTransaction[];
 }
 
 export interface FetchPass {
   readonly reads: readonly TargetRead[];
   readonly byteLength: number;
-  /** Something must be said at once: an error or a divergence. */
+  /** True if the response must be sent without waiting: there is an error, a divergence or a redirect. */
   readonly urgent: boolean;
-  /** There is more than the limit of the whole answer lets through. */
+  /** True if more data is available than the response limit allows. */
   readonly full: boolean;
 }
 
-/** Reading so much, and sending it, takes a good part of a millisecond: forty readers that ask at once don't get it in one pass of the event loop. */
+/**
+ * Yield after a read of this size. It takes a large part of a millisecond, and many consumers may fetch at
+ * the same time.
+ */
 const LARGE_READ_BYTES = 256 * 1024;
 
 /**
- * When the next batch of so many partitions was too large for the rest of an answer, that is full. To learn the same of a thousand others, each would have to be read
- * from disk or object store.
+ * The response counts as full once this many partitions had a next batch that did not fit. Otherwise every
+ * remaining partition would be read from disk or object storage in vain.
  */
 export const MAX_MISFITS = 4;
 
@@ -63,7 +68,6 @@ export const NOTHING_READ: FetchPass = { reads: [], byteLength: 0, urgent: false
 const EMPTY: LogSlice = { buffers: [], byteLength: 0 };
 const NONE_ABORTED: readonly AbortedTransaction[] = [];
 
-/** Reads every target once, in order. */
 export async function readTargets(
   services: Services,
   targets: Iterable<FetchTarget>,
@@ -125,16 +129,16 @@ function announce(services: Services, target: FetchTarget, limits: FetchLimits):
     partition.log.expectRead?.(target.fetchOffset);
 }
 
-/** Of a partition that has records for the reader: none of them came, for want of room. */
+/** For a partition with unread records: returns true if its next batch did not fit. */
 export const isMisfit = ({ error, slice }: Pick<TargetRead, 'error' | 'slice'>): boolean =>
   error === ErrorCode.NONE && slice.byteLength === 0;
 
-/** Lets go of what the pass has read: it was answered, or will not be. */
+/** Releases the pooled buffers of a pass. Call it once the response has been sent or dropped. */
 export function releasePass(pass: FetchPass): void {
   for (const read of pass.reads) for (const memory of read.slice.memory ?? []) memory.release();
 }
 
-/** What lies in the log from `offset` on; a log that cannot be read is an error code. Who gets a slice releases it. */
+/** Reads from `offset` and maps log failures to error codes. The caller must release the slice. */
 export async function readSlice(
   services: Services,
   partition: Partition,
@@ -151,7 +155,7 @@ export async function readSlice(
     const found = partition.log.abortedTransactions(offset, endOf(slice));
     const aborted = found instanceof Promise ? await found : found;
     if (offset >= partition.logStartOffset) return { error: ErrorCode.NONE, slice, aborted };
-    // The records were deleted meanwhile, and it may not be known any more which of them were aborted.
+    // The records were deleted during the read, so the list of aborted transactions may be incomplete.
     for (const memory of slice.memory ?? []) memory.release();
     return { error: ErrorCode.NONE, slice: EMPTY, aborted: NONE_ABORTED };
   } catch (error) {
@@ -169,7 +173,7 @@ export async function readSlice(
   }
 }
 
-/** The offset behind the last batch of the slice, by the headers of its last buffer. */
+/** Returns the offset after the last batch of the slice. */
 function endOf(slice: LogSlice): number {
   const last = slice.buffers.at(-1) as Uint8Array;
   let at = 0;
@@ -212,9 +216,12 @@ function checkTarget(services: Services, target: FetchTarget, limits: FetchLimit
   return read.nearReplica < 0 ? { partition, read } : { partition: undefined, read };
 }
 
-/** A consumer that is told of an offset out of range gives up its position: only who knows the end for sure says so. */
+/**
+ * Returns the error for a fetch offset beyond the log end. OFFSET_OUT_OF_RANGE makes a consumer reset its
+ * position, so only a leader that holds its lease returns it.
+ */
 function behindTheEnd({ brokerId, holdsLease }: Services, leader: number): ErrorCode {
-  // What the leader has told may not have come here yet.
+  // A follower may lag the leader.
   if (leader !== brokerId) return ErrorCode.OFFSET_NOT_AVAILABLE;
   return holdsLease() ? ErrorCode.OFFSET_OUT_OF_RANGE : ErrorCode.NOT_LEADER_OR_FOLLOWER;
 }
@@ -237,7 +244,7 @@ function locate(services: Services, target: FetchTarget, limits: FetchLimits): L
   return readablePartition(services, name, target.index, limits.rack);
 }
 
-/** Where the client's log parts from this one (KIP-595): it last saw an epoch that ended here before its fetch offset. */
+/** Detects log divergence (KIP-595): the client's last fetched epoch ended before its fetch offset. */
 function divergence(
   partition: Partition,
   target: FetchTarget,

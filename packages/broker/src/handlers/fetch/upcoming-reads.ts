@@ -1,12 +1,10 @@
-// Looks ahead in the partitions of a fetch. They are read one after the other, since each gets the room that those before have left; from an object store that
-// would be a round trip for each. So the next few are announced while one is read.
-//
-//   [ read ][ read ][ being read ][ announced ][ announced ][ ... ]        as many as the answer has room for, if each is full
-//
-// Must stay true: a pass walks over its partitions once more at most.
-
 const MAX_AHEAD = 8;
 
+/**
+ * Prefetches the next few partitions of a fetch while one is being read. Partitions are read sequentially,
+ * because each gets the bytes that the earlier ones left. Without prefetching, each would cost a round trip
+ * to object storage. It iterates over the partitions at most once.
+ */
 export class UpcomingReads<Target> {
   readonly #targets: Iterator<Target>;
   readonly #announce: (target: Target) => void;
@@ -17,7 +15,11 @@ export class UpcomingReads<Target> {
     this.#announce = announce;
   }
 
-  /** The `number`th is being read, counted from 1, and `fitting` more would have room behind it. */
+  /**
+   * Call this when starting to read the partition at `position` (1-based).
+   *
+   * @param fitting how many more partitions would fit in the response if each were full
+   */
   reading(number: number, fitting: number): void {
     const last = number + Math.min(MAX_AHEAD, Math.floor(fitting));
     while (this.#passed < last) {

@@ -1,18 +1,24 @@
-// Fetches that wait for records (long poll): each is woken by its partitions, or ends by its time.
+// Delayed fetches (long polls), the equivalent of Kafka's fetch purgatory. Each is woken by its partitions or
+// by its timeout.
 //
-// Must stay true: a wait ends exactly once, by records, by time, by the end of its connection or of the broker, and then holds
-// nothing any more; there are never more than `waits` of them (a fetch beyond it is answered at once with what there is). Where their partitions are too many
-// together, who asks for more than his share does not wait; the others still do.
+// Invariants:
+// - A delayed fetch ends exactly once, and then holds no resources.
+// - There are at most `maxFetches`. A fetch beyond that limit completes immediately with the available
+//   records.
+// - Once the total partition limit is reached, only fetches with at most an equal share of it may wait.
 import type { Clock, Timer } from '@moldau/runtime';
 import type { PartitionWaiter } from '../../partition/partition-observer.ts';
 
-/** Why a wait ended: look for records (more may still be missing), time is up, or nobody listens any more. */
+/** Why a delayed fetch woke: records may be available, it timed out, or the connection or broker closed. */
 export type WakeReason = 'records' | 'time' | 'closed';
 
-/** What a fetch that waits takes in memory for each of its partitions, in bytes: the request, what is asked for, who is to be woken. */
+/**
+ * The memory that a delayed fetch uses per partition: the request, the fetch target and the waiter
+ * registration.
+ */
 export const WAITING_PARTITION_BYTES = 1000;
 
-/** A partition, or one as a share group reads it. */
+/** A partition or a share partition. */
 export interface WaitedFor {
   addWaiter(waiter: PartitionWaiter): void;
   removeWaiter(waiter: PartitionWaiter): void;
@@ -20,7 +26,7 @@ export interface WaitedFor {
 
 export interface WaitLimits {
   readonly waits: number;
-  /** Of all waits together. */
+  /** Across all delayed fetches. */
   readonly maxPartitions: number;
 }
 
@@ -39,7 +45,7 @@ export class WaitingFetches {
     return this.#waits.size;
   }
 
-  /** A wait over `partitions` of at most `maxWaitMs`, or undefined when too many wait already. */
+  /** Registers a delayed fetch. Returns undefined if a limit is reached. */
   open(partitions: ReadonlySet<WaitedFor>, maxWaitMs: number): Wait | undefined {
     const { waits, maxPartitions } = this.#limits;
     const { size } = partitions;
@@ -55,7 +61,7 @@ export class WaitingFetches {
     return wait;
   }
 
-  /** Ends every wait: the broker stops. */
+  /** Ends all delayed fetches, at shutdown. */
   close(): void {
     for (const wait of this.#waits) wait.end('closed');
   }
@@ -67,7 +73,7 @@ export class Wait implements PartitionWaiter {
   readonly #timer: Timer;
   readonly #onEnd: () => void;
   #woken = false;
-  /** It was woken while its fetch was reading, perhaps behind the partition that has moved. */
+  /** Set if a wakeup arrived during a read, possibly for a partition that the read had already passed. */
   #missed = false;
   #ended: WakeReason | undefined;
   #listener: ((reason: WakeReason) => void) | undefined;
@@ -80,14 +86,14 @@ export class Wait implements PartitionWaiter {
     this.#timer = clock.setTimer(maxWaitMs, () => this.end('time'));
   }
 
-  /** Something moved in a partition. Many of these in one turn make one look. */
+  /** Called when a partition advances. Wakeups in one event loop iteration are coalesced. */
   wake(): void {
     if (this.#woken) return;
     this.#woken = true;
     this.#clock.defer(() => this.#notify('records'));
   }
 
-  /** Resolves at the next reason to look. */
+  /** Resolves at the next wakeup. */
   next(): Promise<WakeReason> {
     if (this.#ended !== undefined) return Promise.resolve(this.#ended);
     if (this.#missed) this.wake();
@@ -96,7 +102,7 @@ export class Wait implements PartitionWaiter {
     });
   }
 
-  /** Ends the wait and lets go of everything. */
+  /** Ends the wait and unregisters it from its partitions. */
   end(reason: WakeReason): void {
     if (this.#ended !== undefined) return;
     this.#ended = reason;

@@ -1,4 +1,4 @@
-// What was read of the log, for a share group: which of its batches have something for members, and the bytes of those that a member has got.
+// Helpers that iterate over fetched batches and select those that contain acquired records.
 import {
   batchBaseOffset,
   batchIsControl,
@@ -10,7 +10,7 @@ import {
 import type { AbortedTransaction } from '../../log/aborted-transaction.ts';
 import type { OffsetRange, ReadBatch } from '../../share/delivery.ts';
 
-/** The batches as they lie in the buffers; looked at one by one, since a member mostly wants few of them. */
+/** Yields the batches lazily, because a member usually needs only the first few. */
 export function* batchesOf(
   buffers: readonly Uint8Array[],
   aborted: readonly AbortedTransaction[],
@@ -37,7 +37,10 @@ function isAborted(
   );
 }
 
-/** The batches that hold any of the records, as few pieces. Both are in order of offset. */
+/**
+ * Returns the batches that overlap any of the ranges, merging adjacent ones into one view. Both inputs must
+ * be in offset order.
+ */
 export function bytesOf(buffers: readonly Uint8Array[], ranges: readonly OffsetRange[]): Uint8Array[] {
   const pieces: Uint8Array[] = [];
   let next = 0;

@@ -1,4 +1,4 @@
-// What ShareFetch and ShareAcknowledge have in common: the member's session, and what it says of the records that it has.
+// The logic that ShareFetch and ShareAcknowledge share: session lookup and acknowledgements.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import { uuidToString } from '@moldau/protocol/uuid.ts';
 import type { PartitionImage } from '../../image/image.ts';
@@ -8,7 +8,7 @@ import { INITIAL_EPOCH, type SessionPartition, type ShareSession } from '../../s
 import { ledPartition, type LedPartition } from '../led-partition.ts';
 import type { RequestContext, Services } from '../services.ts';
 
-/** One partition of a request. */
+/** One partition of a request, with its acknowledgements. */
 export interface AskedPartition {
   readonly partition: SessionPartition;
   readonly batches: readonly AcknowledgedBatch[];
@@ -22,7 +22,10 @@ export interface AskedTopic {
   }[];
 }
 
-/** Of a partition that is named again only the last counts, as in Kafka: else one request could say the same thing thousands of times. */
+/**
+ * Lists the request's partitions. If one is listed twice, the last entry wins, as in Kafka. Otherwise a
+ * request could repeat an acknowledgement thousands of times.
+ */
 export async function askedPartitions(
   { turns }: Services,
   { connection }: RequestContext,
@@ -43,7 +46,7 @@ function* partitionsOf(topics: readonly AskedTopic[]): Generator<AskedPartition>
   }
 }
 
-/** The member's session; a new one only for who may begin one. An error code: the client begins anew, or gives up. */
+/** Returns the member's session, or an error. Creates one only if `canCreate` is set. */
 export function sessionOf(
   { shares }: Services,
   context: RequestContext,
@@ -57,7 +60,7 @@ export function sessionOf(
     : ErrorCode.INVALID_SHARE_SESSION_EPOCH;
 }
 
-/** A partition that the member may read and this broker leads. */
+/** Returns the partition if the client may read it and this broker leads it, else the error. */
 export function readableShare(
   services: Services,
   context: RequestContext,
@@ -77,18 +80,18 @@ const refused = (error: ErrorCode): LedPartition => ({
   topic: undefined,
 });
 
-/** What became of acknowledgements of one partition. */
+/** The result of one partition's acknowledgements. */
 export interface Acknowledged {
   readonly partition: SessionPartition;
   readonly refusal: Refusal | undefined;
-  /** Who leads the partition, where it is not this broker. */
+  /** The partition's metadata, used to name the current leader. */
   readonly image: PartitionImage | undefined;
 }
 
-/** Partitions that are told of at once; those behind them wait until it counts. */
+/** The number of partitions acknowledged concurrently. */
 const TOLD_AT_ONCE = 100;
 
-/** Passes on what the member says; resolves once it counts. */
+/** Applies the acknowledgements and resolves once they are durable. */
 export async function acknowledge(
   services: Services,
   context: RequestContext,
@@ -128,7 +131,7 @@ async function acknowledgeOne(
   return { partition, refusal, image: led.image };
 }
 
-/** What no state could make sense of. */
+/** Validates the structure of the acknowledgements, regardless of the partition's state. */
 function problemOf(batches: readonly AcknowledgedBatch[], mayRenew: boolean): Refusal | undefined {
   const invalid = (message: string): Refusal => ({ error: ErrorCode.INVALID_REQUEST, message });
   const last = mayRenew ? AcknowledgeType.RENEW : AcknowledgeType.REJECT;

@@ -1,10 +1,12 @@
-// Records for one member of a share group, out of all partitions of its session: waits until there are some, or time is up.
+// Acquires records for one share group member from the partitions of its session. Waits until records are
+// available or the request times out.
 //
-//   read    each partition from its next available record on, until the limits of the request are reached
-//   acquire all of that in one go: nobody gets in between; if others were quicker, read again
-//   wait    in the queue of each partition; whoever leaves it wakes the next
+// 1. Read each partition from its next available record, up to the request's limits.
+// 2. Acquire the records synchronously. If other members acquired them first, read again.
+// 3. If there are none, wait in each partition's queue. A member that leaves the queue wakes the next one.
 //
-// Must stay true: nothing is acquired for who is gone: it would stay with him until its lock runs out.
+// Invariants: nothing is acquired for a session that has ended, because the records would stay locked until
+// the lock expires.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { AbortedTransaction } from '../../log/aborted-transaction.ts';
 import type { LogSlice } from '../../log/partition-log.ts';
@@ -26,11 +28,11 @@ export interface TakeLimits {
   readonly strict: boolean;
 }
 
-/** What a partition has for the member. */
+/** The result for one partition. */
 export interface TakenRecords {
   readonly partition: SessionPartition;
   readonly error: ErrorCode;
-  /** Who leads it, where it exists. */
+  /** The partition's metadata, if it exists. Used to name the leader. */
   readonly image: PartitionImage | undefined;
   readonly acquired: readonly AcquiredRange[];
   readonly records: readonly Uint8Array[];
@@ -52,7 +54,7 @@ interface Pass {
   readonly byteLength: number;
 }
 
-/** Partitions without news are left out. */
+/** Partitions with neither records nor an error are omitted. */
 export async function takeRecords(
   services: Services,
   context: RequestContext,
@@ -75,7 +77,8 @@ export async function takeRecords(
           context.onSent(() => release(pass, []));
           return taken;
         }
-        // Others were quicker, or there was nothing in it for members: either way the partition is further now.
+        // Other members acquired the records, or none were deliverable. Either way, the next read starts
+        // further on.
         if (pass.byteLength > 0) {
           release(pass, []);
           continue;
@@ -84,7 +87,7 @@ export async function takeRecords(
       release(pass, []);
       if (over) return [];
       if (wait === undefined) {
-        // Records may have come since: they are looked for once more, now that they would wake us.
+        // Read once more after registering, in case records arrived in between.
         wait = services.waitingFetches.open(shares, limits.maxWaitMs);
         if (wait === undefined) return [];
         continue;
@@ -112,7 +115,7 @@ async function read(
   const reads: Read[] = [];
   let byteLength = 0;
   let misfits = 0;
-  // Others may get their turn meanwhile.
+  // Copy, because the session may change while this function yields.
   const partitions = session.partitions.values().toArray();
   for (const partition of partitions) {
     const pause = services.turns.pause(context.connection);
@@ -170,7 +173,7 @@ function acquire({ reads }: Pass, session: ShareSession, limits: TakeLimits): Ta
   return taken;
 }
 
-/** Lets go of what was read. */
+/** Releases the pooled buffers of a pass. */
 function release<Result>({ reads }: Pass, result: Result): Result {
   for (const { slice } of reads) for (const memory of slice.memory ?? []) memory.release();
   return result;

@@ -1,16 +1,20 @@
-// The aborted transactions of one partition: all of them in rows, the newest in memory too.
+// The aborted transactions of one partition. They are stored in PostgreSQL, and the newest are also kept in
+// memory.
 //
-//   markers:    ...... in rows ......... | .... in rows and in memory .... | .... in memory, for the next snapshot ....
-//                                    recentFrom                         stored
+//   markers:  ... PostgreSQL only ... | ... PostgreSQL and memory ... | ... memory only ...
+//                                 recentFrom                        stored
 //
-// A new owner's replay finds again what lies behind the snapshot that it begins with; what lies before was saved with that.
+// Entries are saved with each producer snapshot. A new leader rebuilds the entries after the snapshot by
+// replay.
 //
-// Must stay true: an abort marker that a reader may pass has its entry; memory is bounded by what was aborted since the last snapshot, and a number of entries.
+// Invariants:
+// - Every abort marker that is visible to consumers has an entry.
+// - Memory holds the entries since the last snapshot, plus at most RECENT_ENTRIES older ones.
 import { AbortedSearch } from '../aborted-search.ts';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
 import type { FollowedPartition, Sequencer } from './sequencer.ts';
 
-/** So many entries stay in memory although there are rows: readers near the end of the log need no query. */
+/** The number of saved entries to keep in memory, so that reads near the end of the log need no query. */
 const RECENT_ENTRIES = 256;
 
 export class AbortedTransactions {
@@ -18,17 +22,17 @@ export class AbortedTransactions {
   readonly #number: number;
   #recent: AbortedTransaction[] = [];
   #recentFrom: number;
-  /** So many of them, the oldest, have rows. */
+  /** The number of entries at the front of `#recent` that have been saved. */
   #stored = 0;
 
-  /** Of the partition of this number; what lies behind the snapshot, if there is one, will be noted. */
+  /** The caller must `add` the transactions that were aborted after the snapshot. */
   constructor(sequencer: Pick<Sequencer, 'aborted'>, { number, snapshot }: FollowedPartition) {
     this.#sequencer = sequencer;
     this.#number = number;
     this.#recentFrom = snapshot?.offset ?? 0;
   }
 
-  /** How many are in memory. */
+  /** The number of entries in memory. */
   get recent(): number {
     return this.#recent.length;
   }
@@ -37,14 +41,14 @@ export class AbortedTransactions {
     this.#recent.push(aborted);
   }
 
-  /** Those with markers below `offset` that have no row yet. */
+  /** Returns the unsaved entries with markers below `offset`. */
   unstored(offset: number): readonly AbortedTransaction[] {
     const entries = this.#recent.slice(this.#stored);
     const next = entries.findIndex(({ lastOffset }) => lastOffset >= offset);
     return next === -1 ? entries : entries.slice(0, next);
   }
 
-  /** All with markers below `offset` have rows now. */
+  /** Records that all entries with markers below `offset` have been saved. */
   stored(offset: number): void {
     this.#stored += this.unstored(offset).length;
     const count = this.#stored - RECENT_ENTRIES;
@@ -54,7 +58,7 @@ export class AbortedTransactions {
     this.#stored -= count;
   }
 
-  /** Compaction: of the markers from `from` to before `to` these are left. */
+  /** Applies a compaction of the offsets [from, to). `markers` lists the marker offsets that survived it. */
   compacted(from: number, to: number, markers: readonly number[]): void {
     const left = new Set(markers);
     const isLeft = ({ lastOffset }: AbortedTransaction): boolean =>
@@ -64,7 +68,7 @@ export class AbortedTransactions {
     this.#stored = stored.length;
   }
 
-  /** Those that have records from `fromOffset` to before `upToOffset`, by marker. */
+  /** Returns the transactions that have records in [fromOffset, upToOffset), in marker order. */
   find(
     fromOffset: number,
     upToOffset: number,

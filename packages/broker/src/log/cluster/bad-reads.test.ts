@@ -12,7 +12,7 @@ import { checkedRow } from './stored-batches.ts';
 const TO_OBJECTS = { inlineMaxBytes: 0, inlinePartitionMaxBytes: 0 };
 const LIMITS = { maxBytes: 1e6, atLeastOneBatch: true, upToOffset: Infinity };
 
-/** Two partitions with the same offsets and sizes, each in an object of its own, and a restarted leader. */
+/** Creates two partitions with identical offsets and sizes in separate objects, then restarts the leader. */
 async function twoPartitions(): Promise<{ world: ClusterWorld; log: PartitionLog; other: Uint8Array }> {
   const world = new ClusterWorld(TO_OBJECTS);
   const first = world.start();

@@ -1,4 +1,5 @@
-// Whoever settles the journal is done with what it had when he began, however busy others are.
+// Materialization covers only the journal entries that existed when it started, so it finishes even under
+// constant writes.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 
@@ -8,7 +9,7 @@ import { ClusterWorld } from './shared-log-fixture.ts';
 
 const BUSY_MS = 3000;
 
-/** The returned function says whether it still goes on. */
+/** Appends continuously for BUSY_MS. The returned function reports whether it is still appending. */
 function keepWriting({ scheduler: { clock } }: ClusterWorld, log: PartitionLog): () => boolean {
   const endMs = clock.monotonic() + BUSY_MS;
   const goesOn = (): boolean => clock.monotonic() < endMs;

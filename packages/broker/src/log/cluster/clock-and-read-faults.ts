@@ -1,10 +1,12 @@
-// Faults of the cluster simulation: wrong wall clocks, and corrupt or swapped responses from object storage.
+// Faults for the cluster simulation: wrong wall clocks, and corrupt or swapped responses from object storage.
 //
-// No record of a run is older than the retention time, and nothing that is stored is corrupt. The checker can
-// therefore treat every deleted record, every wrong read and every CORRUPT error as an anomaly.
+// In a simulation, no record is older than the retention time and no stored data is corrupt. The checker can
+// therefore treat every deleted record, wrong read and CORRUPT error as an anomaly.
 //
-// Invariants: everything is drawn from the seed. A response is only tampered with if the previous response for
-// the same object was correct, so a reader that retries succeeds.
+// Invariants:
+// - All random choices derive from the seed.
+// - A response is tampered with only if the previous response for that object was correct, so a retry
+//   succeeds.
 import type { Clock } from '@moldau/runtime';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import type { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
@@ -38,11 +40,11 @@ export class ClockAndReadFaults {
   readonly #trueClock: Clock;
   readonly #random: SeededRandom;
   readonly #removed: RemovedClockAndReadGuards;
-  /** One for each process. */
+  /** One per process. */
   readonly #skews: { ms: number }[] = [];
   readonly #postgresSkew = { ms: 0 };
   readonly #cleanReads = new Map<string, number>();
-  /** Responses that were tampered with. */
+  /** The number of responses that were tampered with. */
   badReads = 0;
 
   constructor(trueClock: Clock, random: SeededRandom, removed: RemovedClockAndReadGuards) {
@@ -71,7 +73,10 @@ export class ClockAndReadFaults {
     return guard;
   }
 
-  /** Sets the clock of one process, or moves PostgreSQL's forward or back to the true time. */
+  /**
+   * Skews the clock of a random process, or toggles PostgreSQL's clock between the true time and a time in
+   * the future.
+   */
   setSomeClock(): void {
     const skew = this.#skews[this.#random.integer(this.#skews.length + 1)];
     if (skew !== undefined) skew.ms = this.#anySkew();
@@ -89,7 +94,7 @@ export class ClockAndReadFaults {
     };
   }
 
-  /** All clocks are right again, and so are all responses. */
+  /** Restores all clocks and stops tampering with responses. */
   end(store: SimulatedObjectStore): void {
     for (const skew of [...this.#skews, this.#postgresSkew]) skew.ms = 0;
     store.tamper = undefined;

@@ -1,4 +1,5 @@
-// The same random histories as on the embedded engine, compacted again and again, with new owners in between, merges, and faults while it goes on.
+// Runs the local engine's random compaction histories against the cluster engine, with leader changes and
+// merges.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
@@ -58,7 +59,7 @@ async function write(run: Run, steps: number): Promise<void> {
     writeRandomly(run.writer, run.random, 5);
     await run.world.settle(100);
   }
-  // Until there is a snapshot.
+  // Wait for a snapshot.
   await run.world.settle(2500);
 }
 

@@ -1,13 +1,17 @@
-// Compacts one partition of the cluster engine: notes the keys of what is dirty, then writes all rows up to there anew without what is superseded, as the
-// embedded engine does with segments.
+// Compacts one partition in the cluster engine. Builds a key map from the dirty rows, then rewrites all rows
+// up to that point without the superseded records. The local engine does the same with segments.
 //
-//   rows   | compacted ........ | dirty, fits into the key map | dirty, the next time | not yet: open transactions, young records, no snapshot |
-//            written anew -------------------------------^
+//   | clean ... | dirty, fits the key map | dirty, next run | uncleanable |
+//   ^------------- rewritten -------------^
 //
-// Must stay true:
-//   - only what lies below a saved snapshot is compacted: no new owner has to learn from what is missing;
-//   - memory is the key map and one new row (`mergedMaxBytes`); what was not replaced leaves the log as it was;
-//   - readers are never given records of an aborted transaction that they are not told of: what memory has of replaced rows is forgotten.
+// Rows are uncleanable if they hold open transactions or recent records, or are not covered by a snapshot.
+//
+// Invariants:
+// - Only offsets below a saved producer snapshot are compacted, so a new leader never has to replay them.
+// - Memory use is the key map plus one new row (`mergedMaxBytes`). A failed replacement leaves the log
+//   unchanged.
+// - Consumers never receive aborted records without the matching aborted-transaction entry. Cached copies of
+//   replaced rows are therefore dropped.
 import assert from 'node:assert';
 import type { Clock, ObjectStore } from '@moldau/runtime';
 import { batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
@@ -44,27 +48,36 @@ export interface CompactionParts {
   cleaner(): CleanerSettings;
 }
 
-/** A log as its compaction sees it. */
+/** The view of a log that compaction needs. */
 export interface LogToCompact extends Owned {
   readonly name: string;
   readonly config: LogConfig;
   readonly closed: boolean;
   readonly startOffset: number;
-  /** The start that is on its way. */
+  /** The log start offset, including an advance that is still in progress. */
   readonly firstOffset: number;
   readonly openedMs: number;
-  /** Nothing from here on is compacted: it may belong to an open transaction, or is in no snapshot. */
+  /**
+   * Offsets from here on may belong to an open transaction or are not covered by a snapshot. They are not
+   * compacted.
+   */
   readonly compactableEnd: number;
   readonly aborted: AbortedTransactions;
   lastOfProducer(producerId: number): LastOfProducer | undefined;
-  /** The rows from `from` to before `to` were replaced; these markers of aborted transactions are left there. */
+  /**
+   * Called after the rows in [from, to) were replaced. `markers` lists the surviving abort markers, and
+   * `bytes` is the change in size.
+   */
   compacted(from: number, to: number, markers: readonly number[], bytes: number): void;
 }
 
 const MAX_SPANS = 100_000;
-/** The keys of a single row may take so many times the memory that is set. */
+/** To fit the keys of a single row, the key map may grow to this multiple of its configured size. */
 const MAX_GROWTH = 8;
-/** A merge may put other rows in place of those that are being compacted. Both go by the clock, so it might do so in every round. */
+/**
+ * A merge can replace rows while they are being compacted. Both run on timers, so without immediate retries
+ * they could collide every time.
+ */
 const ATTEMPTS = 3;
 
 interface Cleanable extends Dirtiness {
@@ -73,7 +86,10 @@ interface Cleanable extends Dirtiness {
   readonly endOffset: number;
 }
 
-/** What may be compacted, and whether it is worth it. @throws DatabaseError (rejects) */
+/**
+ * Finds the cleanable rows and decides whether compaction is due.
+ * @throws DatabaseError
+ */
 export async function cleanableOf(
   { sequencer, settings }: Pick<CompactionParts, 'sequencer' | 'settings'>,
   log: LogToCompact,
@@ -104,10 +120,10 @@ export async function cleanableOf(
   };
 }
 
-/** The log went away, or its settings changed: what was begun is left. */
+/** Thrown to stop a compaction when the log is closed or compaction is disabled. */
 class Abandoned extends Error {}
 
-/** @throws LogError, DatabaseError, ObjectStoreError (rejects): the log is as it was, or compacted in part */
+/** @throws LogError, DatabaseError or ObjectStoreError. The log is then unchanged or partially compacted. */
 export async function compactRows(
   parts: CompactionParts,
   log: LogToCompact,
@@ -121,7 +137,8 @@ export async function compactRows(
   try {
     foundRows = await compaction.run(cleanable);
   } catch (error) {
-    // Rows that are deleted meanwhile are missed. What is really damaged is so the next time, too.
+    // Retention may have deleted rows during the compaction. Real corruption will be reported by the next
+    // run.
     const isOvertaken = error instanceof LogError && log.firstOffset > startOffset;
     if (!(error instanceof Abandoned) && !log.closed && !isOvertaken) throw error;
   }
@@ -165,7 +182,7 @@ class RowCompaction {
     };
   }
 
-  /** False when the rows were not there any more. */
+  /** Returns false if the rows were replaced concurrently. */
   async run({ spans, firstDirty, endOffset }: Cleanable): Promise<boolean> {
     if (firstDirty >= endOffset) return true;
     const { keys, upTo } = await this.#map(spans, firstDirty, endOffset);
@@ -186,8 +203,9 @@ class RowCompaction {
   }
 
   /**
-   * The keys of as many rows as the map has room for. Whole rows: what is dirty of a row is not remembered, and a tombstone must not go before what it
-   * deletes. @throws LogError NO_SPACE
+   * Maps the keys of as many complete rows as fit. A row is either clean or dirty as a whole, and a tombstone
+   * must not be removed before the records that it deletes.
+   * @throws LogError `NO_SPACE`
    */
   async #map(
     spans: readonly Span[],
@@ -214,7 +232,9 @@ class RowCompaction {
     }
   }
 
-  /** Notes the keys from `from` on. Resolves to where the map knows all: `endOffset`, unless it is full before. */
+  /**
+   * Adds the keys from `from` on to the map. Returns the offset at which the map filled up, or `endOffset`.
+   */
   async #fill(keys: KeyMap, from: number, endOffset: number): Promise<number> {
     const fates = new TransactionFates(await this.#log.aborted.find(from, endOffset));
     let fullAt: number | undefined;
@@ -225,7 +245,7 @@ class RowCompaction {
     return fullAt ?? endOffset;
   }
 
-  /** Writes all rows below `upTo` anew. False when they were not there any more. */
+  /** Rewrites all rows below `upTo`. Returns false if they were replaced concurrently. */
   async #rewrite(spans: readonly Span[], upTo: number, rules: FilterRules): Promise<boolean> {
     const { mergedMaxBytes } = this.#parts.settings;
     const [first] = spans;
@@ -265,14 +285,16 @@ class RowCompaction {
     return true;
   }
 
-  /** Goes on until it is known: afterwards readers have to be told of other transactions. */
+  /**
+   * Retries until the outcome is known, because it determines which aborted transactions consumers are sent.
+   */
   async #replaceInTables(row: CompactedRow, object: string | undefined): Promise<boolean> {
     const { upkeep, sequencer, database } = this.#parts;
     const replacement = row.replacement(this.#log, object);
     for (let attempt = 1; !this.#log.closed; attempt++) {
       try {
         if ((await upkeep.replace(replacement)) === 'done') return true;
-        // Or it was done by an attempt that had no answer.
+        // An earlier attempt may have succeeded without its response arriving.
         const [found] = await sequencer.spans(this.#log.number, row.baseOffset, 1);
         return attempt > 1 && found?.level === 2 && found.nextOffset === row.nextOffset;
       } catch (error) {
@@ -283,7 +305,7 @@ class RowCompaction {
     throw new Abandoned();
   }
 
-  /** Visits the batches from `from` to before `to`, until the visitor returns false. */
+  /** Visits the batches in [from, to) until the visitor returns false. */
   async #read(
     from: number,
     to: number,

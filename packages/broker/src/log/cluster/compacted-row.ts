@@ -1,4 +1,4 @@
-// A row that compaction puts together, in place of one or several.
+// Builds the compacted row that replaces one or more rows.
 import { RowParts } from './row-parts.ts';
 import type { Owned, Span } from './sequencer.ts';
 import type { Replacement } from './upkeep.ts';
@@ -6,13 +6,13 @@ import type { Replacement } from './upkeep.ts';
 export class CompactedRow {
   readonly baseOffset: number;
   nextOffset: number;
-  /** Something is not as it was. */
+  /** True if a batch was removed or rewritten. */
   changed = false;
-  /** So many rows are replaced. */
+  /** The number of rows that this row replaces. */
   replaces = 0;
   lengthBefore = 0;
   length = 0;
-  /** Of the aborted transactions that readers have to be told of still. */
+  /** Offsets of the abort markers that consumers still need. */
   readonly abortMarkers: number[] = [];
   readonly buffers: Uint8Array[] = [];
   readonly #parts = new RowParts();
@@ -23,14 +23,14 @@ export class CompactedRow {
     this.nextOffset = baseOffset;
   }
 
-  /** Takes a copy of a batch. */
+  /** Appends a copy of the batch. */
   add(batch: Uint8Array): void {
     this.#parts.add(batch, 0, batch.length);
     this.buffers.push(new Uint8Array(batch));
     this.length += batch.length;
   }
 
-  /** All that is left of `span` was added. */
+  /** Records that all surviving batches of the span have been added. */
   covers({ nextOffset, length, level }: Span): void {
     this.nextOffset = nextOffset;
     this.lengthBefore += length;
@@ -38,7 +38,7 @@ export class CompactedRow {
     this.#wasCompacted &&= level === 2;
   }
 
-  /** False for a single compacted row of which all is left. */
+  /** False if this row is identical to the single, already compacted row that it would replace. */
   get isNews(): boolean {
     return this.changed || this.replaces > 1 || !this.#wasCompacted;
   }

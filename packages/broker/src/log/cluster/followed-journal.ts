@@ -1,17 +1,18 @@
-// What others have committed of the partitions that are only read here (KIP-392), as long as nothing but their journal has it. It is read there and left there:
-// settling it many times a second would cost as much as writing every partition of theirs once more.
+// Gives followers (KIP-392) access to commits that are still only in another writer's journal. The entries
+// are read in place. Materializing them many times a second would double the write load of that writer's
+// partitions.
 //
-//   rows of a partition .............. next offset | [turn 7: 10 to 12] [turn 9: 13] ...
-//                                                    noted here: where they lie, and their bytes until they were read once
+//   materialized rows ...... next offset | [token 7: 10 to 12] [token 9: 13] ...
+//                                          tracked here: location, and bytes until first read
 //
-// Must stay true:
-//   - one look sees rows and journal at the same moment, so that nothing is missing between them;
-//   - where a partition ends is told only when that is as durable as what was acknowledged.
+// Invariants:
+// - Each poll reads the rows and the journal from the same snapshot, so there is no gap between them.
+// - An end offset is reported only once it is as durable as an acknowledged write.
 import { storedRow, type JournalPiece, type JournalPlace } from './journal.ts';
 import type { SequencerTables } from './sequencer-tables.ts';
 import type { CommitRow, Ends, RowLimits, StoredRow } from './sequencer.ts';
 
-/** So much is fetched with a look, for all partitions together; the rest when it is read. */
+/** The number of bytes to prefetch per poll, across all partitions. The rest is fetched on demand. */
 const FETCHED_BYTES = 4 * 1024 * 1024;
 
 interface NotedRow extends CommitRow, JournalPlace {
@@ -22,9 +23,9 @@ type Tables = Pick<SequencerTables, 'follow' | 'noted' | 'confirm'>;
 
 export class FollowedJournal {
   readonly #tables: Tables;
-  /** By partition, in order: what was not settled when it was looked at last. */
+  /** By log ID: the rows that were still in the journal at the last poll, in offset order. */
   #rows: ReadonlyMap<number, readonly NotedRow[]> = new Map();
-  /** By writer: the last turn that was seen. */
+  /** By writer: the last fencing token seen. */
   #turns: ReadonlyMap<string, number> = new Map();
   #ends: ReadonlyMap<number, Ends> = new Map();
 
@@ -32,9 +33,13 @@ export class FollowedJournal {
     this.#tables = tables;
   }
 
-  /** Where these partitions begin and end now: always all that are read here. What is not in the answer is gone. @throws DatabaseError (rejects) */
+  /**
+   * Returns the current offset range of each partition. Always pass all followed partitions. Deleted
+   * partitions are omitted from the result.
+   * @throws DatabaseError
+   */
   async look(numbers: readonly number[]): Promise<ReadonlyMap<number, Ends>> {
-    // What was seen already may have rows of one that nobody read then.
+    // Commits seen earlier may contain rows of a partition that was not followed at the time.
     const isNew = numbers.some((number) => !this.#rows.has(number));
     const turns = new Map(isNew ? [] : this.#turns);
     const { settled, commits } = await this.#tables.follow(numbers, turns);
@@ -71,7 +76,10 @@ export class FollowedJournal {
     return pieces.length === 0 ? [] : this.#tables.noted(pieces);
   }
 
-  /** What the journal has of a partition from the row on that holds `offset`; undefined when that was settled, or is not known here. */
+  /**
+   * Returns the journal rows of a partition, starting with the row that contains `offset`. Returns undefined
+   * if that row has been materialized or is unknown.
+   */
   async rows(number: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[] | undefined> {
     const noted = this.#rows.get(number) ?? [];
     const first = noted.findIndex(({ nextOffset }) => nextOffset > offset);
@@ -82,14 +90,16 @@ export class FollowedJournal {
       length += row.length;
       return isWanted;
     });
-    // Whoever reads them keeps them (read-cache.ts), and nobody else comes upon them while the others are fetched.
+    // The read cache keeps the bytes from now on. Detach them before the await, so that no other reader gets
+    // them.
     const known = taken.map((row) => {
       const { bytes } = row;
       row.bytes = undefined;
       return bytes;
     });
     const unread = taken.filter((_, i) => known[i] === undefined);
-    // Of those in objects it is only asked whether they are still there: the object may be another one by now.
+    // For rows in objects, only check that the journal entry still exists. If not, the object may have been
+    // replaced.
     const pieces = await this.#noted(
       unread.map((row) => (row.object === undefined ? row : { ...row, length: 0 })),
     );

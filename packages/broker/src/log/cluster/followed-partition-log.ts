@@ -1,9 +1,10 @@
-// One partition in a process that does not lead it, for those who read there (KIP-392): what others have committed, replayed as it comes.
+// A read-only log in a process that does not lead the partition, used for follower fetching (KIP-392). It
+// replays the leader's commits to its observer, which tracks producers, transactions and the high watermark.
 //
-//   rows and objects  --followed--> observer: producers, transactions, high watermark
-//   [ ................................ endOffset ) ... what others commit meanwhile
-//
-// Must stay true: it writes nothing; `endOffset` moves only over batches that were replayed, so that the last stable offset is right for all below.
+// Invariants:
+// - It never writes.
+// - `endOffset` advances only over replayed batches, so the last stable offset is correct for everything
+//   below it.
 import { batchBaseOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
 import { DatabaseError } from '../../database/database.ts';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
@@ -23,7 +24,10 @@ import type { ReadCache } from './read-cache.ts';
 import { expectStored, readStored, type StoredLog } from './read-stored.ts';
 import type { Ends, FollowedPartition, Sequencer } from './sequencer.ts';
 
-/** With more aborted transactions since it was opened it should be opened anew: those before the next snapshot are in rows. */
+/**
+ * Reopen the log once it holds this many aborted transactions in memory. The leader has saved the older ones
+ * in PostgreSQL.
+ */
 const MANY_ABORTED = 10_000;
 
 export interface FollowedLogParts {
@@ -43,7 +47,7 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
   readonly #parts: FollowedLogParts;
   readonly #observer: LogObserver;
 
-  /** The caller replays what lies between the snapshot and `found.nextOffset`. */
+  /** The caller must replay the batches between the snapshot and `found.nextOffset`. */
   constructor(parts: FollowedLogParts, id: PartitionId, found: FollowedPartition, observer: LogObserver) {
     this.#parts = parts;
     this.#observer = observer;
@@ -56,7 +60,7 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
     this.aborted = new AbortedTransactions(parts.sequencer, found);
   }
 
-  /** Another one, opened now, would take less memory. */
+  /** True if the log should be reopened to free memory. */
   get worn(): boolean {
     return this.aborted.recent > MANY_ABORTED;
   }
@@ -77,7 +81,10 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
     return this.epochs.latest;
   }
 
-  /** Replays what was committed up to `nextOffset`. @throws LogError (rejects): what was replayed until then counts */
+  /**
+   * Replays the committed batches up to `nextOffset`.
+   * @throws LogError. Batches replayed before the error remain applied.
+   */
   async follow({ startOffset, nextOffset }: Ends): Promise<void> {
     const { cache } = this.#parts;
     while (this.endOffset < nextOffset) {
@@ -85,7 +92,7 @@ export class FollowedPartitionLog implements PartitionLog, StoredLog {
       const piece = known ?? (await cache.load(this, this.endOffset));
       if (piece === undefined) break;
       for (const [i, at] of piece.starts.entries()) {
-        // What lies behind may not be told yet.
+        // Batches at or after `nextOffset` may not be confirmed as durable yet.
         if (piece.baseOffsets[i]! < this.endOffset || piece.baseOffsets[i]! >= nextOffset) continue;
         this.epochs.assign(batchLeaderEpoch(piece.bytes, at), batchBaseOffset(piece.bytes, at));
         this.#observer.replay(piece.bytes, at);

@@ -1,4 +1,5 @@
-// The partitions that this process only reads: opened as a new owner opens them, but without a claim, and brought up to date by one query for all.
+// Manages the partitions that this process follows. They are opened without a claim and updated together by
+// one query.
 import type { FollowedLogs, LogObserver, PartitionId } from '../partition-log.ts';
 import { FollowedPartitionLog, asLogErrors, type FollowedLogParts } from './followed-partition-log.ts';
 import { replay } from './replay.ts';

@@ -1,22 +1,24 @@
-// Group commit: everything that waits, of all partitions, counts by one statement.
+// Group commit for the cluster engine. One SQL statement commits the pending batches of all partitions.
 //
-//   append --> waiting --+-- few bytes ----------------------------------+--> in flight --+--> committed
-//                        |                                               |                |
-//                        +-- many, or behind some --> upload --> finished +               +--> refused ------------+--> fenced
-//                                                                        ^                +--> answer lost --> claim
-//                                                                        |                                         |
-//                                                                        +------------------ not committed --------+
+//   append -> pending -+- small ------------------------+-> in flight -+-> committed
+//                      +- large, or after -> upload ----+              +-> rejected ------+
+//                         an upload                     ^              +-> no response ---+-> claim
+//                                                       +------ not committed <-----------------+
+//                                                                       committed or fenced <---+
 //
-// A statement whose answer was lost may still be under way, in a buffer of the network or in the server. The claim that asks what became of it ends that: the
-// server carries out no commit with an older claim, and answers only once it holds the partition's row. So what it says of the partition's end is final.
+// A statement whose response was lost may still be in a network buffer or running on the server. A new claim
+// resolves this. The server rejects commits with an older claim, and it responds only once it has locked the
+// partition's row. The end offset that it returns is therefore final.
 //
-// While the store stalls, what waits in an upload and fits into a statement goes there after all.
+// While object storage is stalled, batches that are stuck in an upload are committed inline if they fit.
 //
-// One statement is in flight at a time. A second one could not be carried out before the first has ended anyway: both need the same rows, on one connection.
+// Only one statement is in flight at a time. A second one would block anyway, because it needs the same rows
+// and connection.
 //
-// Must stay true:
-//   - a partition's batches are committed in order: what comes behind an upload waits for it;
-//   - nobody is told anything before the answer is known; nothing is committed again before it is known that it was not.
+// Invariants:
+// - A partition's batches are committed in order. Batches appended after an upload wait for it.
+// - No observer is notified before the outcome is known.
+// - A commit is retried only once it is known to have failed.
 import assert from 'node:assert';
 
 import { DatabaseError } from '../../database/database.ts';
@@ -30,7 +32,9 @@ import type { SharedLogSettings } from './settings.ts';
 import { UploadPace } from './upload-pace.ts';
 import type { Upload, Uploads } from './uploads.ts';
 
-/** Commits of offsets, markers, single records: they do not wait for an upload because of a crowd. */
+/**
+ * Under load, writes up to this size (offset commits, markers, single records) are still committed inline.
+ */
 const CROWDED_INLINE_BYTES = 4 * 1024;
 
 export interface GroupCommitParts {
@@ -39,7 +43,7 @@ export interface GroupCommitParts {
   readonly uploads: Uploads;
   readonly database: Outage;
   readonly settings: SharedLogSettings;
-  /** What PostgreSQL has is not what it said before: the process must not go on. */
+  /** Called if PostgreSQL has lost data that it had confirmed. The process must stop. */
   readonly onFatal: (reason: LogError) => void;
 }
 
@@ -50,12 +54,12 @@ export class GroupCommit {
   #waiting: CommitMember[] = [];
   #scheduled = false;
   #running = false;
-  /** Something came while it ran. */
+  /** True if more work arrived during the current run. */
   #again = false;
   #stopped = false;
   #uploadTimer: Timer | undefined;
   #settled: (() => void)[] = [];
-  /** Commits since the start. */
+  /** The number of commits since startup. */
   count = 0;
 
   constructor(parts: GroupCommitParts) {
@@ -64,7 +68,7 @@ export class GroupCommit {
     this.#pace = new UploadPace(parts.clock, parts.settings);
   }
 
-  /** Everything that was appended counts, or never will. */
+  /** True if every appended batch has been committed or discarded. */
   get idle(): boolean {
     return !this.#running && this.#waiting.length === 0 && this.#parts.uploads.count === 0;
   }
@@ -77,7 +81,7 @@ export class GroupCommit {
     this.schedule();
   }
 
-  /** Looks, once the I/O that is ready now has been handled, whether there is something to commit. */
+  /** Schedules a commit for after the currently ready I/O has been handled. */
   schedule(): void {
     if (this.#running) this.#again = true;
     if (this.#scheduled || this.#running || this.#stopped) return;
@@ -88,7 +92,7 @@ export class GroupCommit {
     });
   }
 
-  /** Resolves after the group that is in flight, or the next one, has ended. */
+  /** Resolves when the in-flight commit finishes, or the next one if none is in flight. */
   next(): Promise<void> {
     return new Promise((resolve) => this.#settled.push(resolve));
   }
@@ -121,12 +125,12 @@ export class GroupCommit {
       this.#running = false;
       this.#wake();
     }
-    // What still waits for an upload is looked at when one has finished, or may begin.
+    // Batches that wait for an upload are reconsidered when an upload finishes or the upload timer fires.
     if (this.#again) this.schedule();
     this.#again = false;
   }
 
-  /** What fits into the statement itself, partition by partition; the others go on waiting. */
+  /** Takes the pending batches of the partitions that fit inline. Other partitions stay pending. */
   #takeInline(mostOfOne: number): Section[] {
     const { room } = this.#budget;
     const sections: Section[] = [];
@@ -150,8 +154,9 @@ export class GroupCommit {
   }
 
   /**
-   * So many bytes of one partition go into the statement. Where there is no room for all that could, an object is written anyway, and a request is answered when its
-   * last batch counts: PostgreSQL would carry some of them for nothing. While the store stalls it carries what it can.
+   * Returns how many bytes one partition may commit inline. If the pending batches exceed the budget, an
+   * object will be written anyway. A request completes only with its last batch, so inlining some of its
+   * batches would load PostgreSQL for no benefit. The limit is not lowered while object storage is stalled.
    */
   #inlineLimit(): number {
     const { inlinePartitionMaxBytes } = this.#parts.settings;
@@ -162,10 +167,13 @@ export class GroupCommit {
     return isCrowded ? Math.min(inlinePartitionMaxBytes, CROWDED_INLINE_BYTES) : inlinePartitionMaxBytes;
   }
 
-  /** Begins an object with what is too much for the statement, unless more is coming. Returns how long that is waited for, in ms. */
+  /**
+   * Starts uploading the batches that do not fit inline, unless it is better to linger. Returns the linger
+   * time in ms.
+   */
   #upload(mostOfOne: number): number {
     const { settings, uploads } = this.#parts;
-    // A little behind an upload has its turn in a statement as soon as that is done.
+    // A small write that follows an upload is committed inline once that upload finishes.
     const bulk = this.#waiting.filter((member) => member.uploads === 0 || member.untakenBytes > mostOfOne);
     if (bulk.length === 0 || uploads.count >= settings.maxUploads) return Infinity;
     const waitMs = this.#pace.waitFor(bulk.reduce((sum, member) => sum + member.untakenBytes, 0));
@@ -175,7 +183,10 @@ export class GroupCommit {
     return Infinity;
   }
 
-  /** After so many ms, or when the store stalls; while it does, whenever statements may have room again. */
+  /**
+   * Schedules a run after `waitMs`, or when object storage would be considered stalled. During a stall, it
+   * polls for inline budget.
+   */
   #lookAgain(waitMs: number): void {
     const { clock, settings } = this.#parts;
     const ms = Math.min(waitMs, Math.max(this.#pace.stalledInMs, settings.uploadWaitMs));
@@ -189,7 +200,7 @@ export class GroupCommit {
     return sections;
   }
 
-  /** Goes on until each section counts, belongs to a partition that is led elsewhere, or has to be uploaded again. */
+  /** Retries until each section is committed, fenced or requeued for another upload. */
   async #commit(inline: readonly Section[], uploads: readonly Upload[]): Promise<void> {
     const { sequencer, database } = this.#parts;
     let finished = uploads;
@@ -226,7 +237,10 @@ export class GroupCommit {
     }
   }
 
-  /** Finds out, for good, what became of these sections. @throws DatabaseError (rejects): ask again */
+  /**
+   * Determines definitively whether these sections were committed.
+   * @throws DatabaseError, after which the caller retries
+   */
   async #ask(sections: ReadonlySet<Section>): Promise<void> {
     const members = new Map(Array.from(sections, (section) => [section.member, section]));
     const claims = await this.#parts.sequencer.claim([...members.keys()]);
@@ -243,7 +257,7 @@ export class GroupCommit {
     }
   }
 
-  /** Nobody else may have written in this epoch: the partition ends where it ended before. */
+  /** Checks that the end offset is unchanged, as no other process may write in this epoch. */
   #expectEnd({ tail, number, leaderEpoch }: CommitMember, nextOffset: number): void {
     const expected = tail.at(tail.durable).baseOffset;
     if (nextOffset === expected) return;
@@ -261,7 +275,10 @@ export class GroupCommit {
   }
 }
 
-/** What waits, until there are so many bytes, in the order of the partitions: who reads them all finds neighbours side by side in each object. */
+/**
+ * Takes up to `maxBytes` of pending batches, sorted by log ID. A consumer that reads many partitions then
+ * finds them adjacent in each object.
+ */
 function takeSections(members: readonly CommitMember[], maxBytes: number): Section[] {
   const sections: Section[] = [];
   let bytes = 0;
@@ -274,12 +291,12 @@ function takeSections(members: readonly CommitMember[], maxBytes: number): Secti
   return sections.sort((left, right) => left.member.number - right.member.number);
 }
 
-/** Those of which it is not known that they count, nor that they never will. */
+/** Returns the sections that are neither committed nor discarded. */
 function unsettled(sections: readonly Section[]): Set<Section> {
   return new Set(sections.filter(({ member, upTo }) => !member.gone && member.tail.durable < upTo));
 }
 
-/** Tells every partition how far it counts now, but those that were refused. */
+/** Notifies every partition of the commit, except the rejected ones. */
 function tell(sections: ReadonlySet<Section>, refused: ReadonlySet<number>): void {
   for (const { member, upTo } of sections) {
     if (!member.gone && !refused.has(member.number)) member.committed(upTo);

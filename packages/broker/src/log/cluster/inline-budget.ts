@@ -1,13 +1,14 @@
-// How many bytes of batches a commit may carry into PostgreSQL: they are there soonest, but its disk, its standby and its log pay for them. What is saved up
-// while little is written may be spent at once.
+// A token bucket that limits how many batch bytes are stored inline in PostgreSQL. Inline commits have the
+// lowest latency, but they load PostgreSQL's disk, WAL and standby.
 //
-// Must stay true: a few bytes always go: nobody with little to write waits for an upload because of those with much.
+// Invariants: every commit may carry a minimum number of bytes, so small writes never wait for an upload
+// because of large ones.
 import type { Clock } from '@moldau/runtime';
 
 import type { SharedLogSettings } from './settings.ts';
 
 const ALWAYS_BYTES = 64 * 1024;
-/** So much of the time with little to write can be saved up. */
+/** The capacity of the bucket, in seconds of the configured rate. */
 const SAVED_SECONDS = 0.5;
 
 type Settings = Pick<SharedLogSettings, 'inlineMaxBytes' | 'inlineBytesPerSecond'>;
@@ -25,7 +26,7 @@ export class InlineBudget {
     this.#sinceMs = clock.monotonic();
   }
 
-  /** What the next commit may carry. */
+  /** The number of bytes that the next commit may carry inline. */
   get room(): number {
     const { inlineMaxBytes, inlineBytesPerSecond } = this.#settings;
     const now = this.#clock.monotonic();

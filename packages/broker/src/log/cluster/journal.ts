@@ -1,7 +1,12 @@
-// What a commit notes in the journal: an entry for each piece of a partition, and the bytes that lie in no object. settler.ts makes rows of it.
+// The journal format. Each commit writes one journal row, with an entry for each run of batches and the
+// inline bytes. The materializer later turns these into rows of `batches`.
 //
-//   entry   partition u32 | base offset f64 | offsets u32 | largest timestamp f64 | object u32 | position u32 | length u32        36 bytes, big-endian
-//           object: its number in the commit, from 1 on; 0: the bytes are in the journal
+// An entry has 36 bytes, big-endian:
+//
+//   log ID u32 | base offset f64 | offset count u32 | max timestamp f64 | object u32 | position u32 | length
+//   u32
+//
+// `object` is a 1-based index into the commit's objects. 0 means that the bytes are inline.
 import type { CommitRow, StoredRow } from './sequencer.ts';
 
 const ENTRY_BYTES = 36;
@@ -11,20 +16,20 @@ export interface JournalPlace {
   readonly turn: number;
 }
 
-/** Bytes of a commit that lie in no object. */
+/** A range of the inline bytes of a commit. */
 export interface JournalPiece extends JournalPlace {
   readonly position: number;
   readonly length: number;
 }
 
-/** What a commit has of some partitions. */
+/** The rows of one commit, possibly filtered by partition. */
 export interface NotedCommit extends JournalPlace {
   readonly rows: readonly CommitRow[];
 }
 
-/** One commit. */
+/** One complete commit. */
 export interface JournalEntry extends NotedCommit {
-  /** Of all rows that lie in no object. */
+  /** The concatenated bytes of the inline rows. */
   readonly bytes: Uint8Array;
 }
 
@@ -44,7 +49,7 @@ export function encodeEntries(rows: readonly CommitRow[], objects: readonly stri
   return bytes;
 }
 
-/** `wanted`: the partitions whose rows are asked for; all when it is left out. */
+/** @param wanted the log IDs to decode. Default: all. */
 export function decodeEntries(
   entries: Uint8Array,
   objects: readonly string[],
@@ -69,7 +74,7 @@ export function decodeEntries(
   return rows;
 }
 
-/** A row as readers get it, with the bytes unless an object has them. */
+/** Converts a journal row to a StoredRow. `bytes` is undefined if the row is in an object. */
 export function storedRow(row: CommitRow, bytes: Uint8Array | undefined): StoredRow {
   const { baseOffset, nextOffset, maxTimestamp, length, object } = row;
   const position = object === undefined ? 0 : row.position;

@@ -24,7 +24,7 @@ test('whoever reads all of many partitions gets each part of their objects about
   const logs: PartitionLog[] = [];
   for (let partition = 0; partition < PARTITIONS; partition++) logs.push(await writer.lead(partition));
   for (let round = 0; round < ROUNDS; round++) {
-    // In another order each time, as clients send.
+    // Vary the order in each round, as real clients do.
     for (const at of logs.keys())
       appendMany(logs[(at * 37 + round * 11) % PARTITIONS]!, 1, { size: 20 * KB });
     await world.settle(2_000);
@@ -49,7 +49,7 @@ test('whoever reads all of many partitions gets each part of their objects about
   assert(gets.callCount() < 2 * once, `${gets.callCount()} requests, where ${once} read everything`);
 });
 
-/** Each has been given a batch, together more than a statement takes; the last one a few bytes. */
+/** Appends one batch to each of 40 partitions, exceeding the inline budget. The last batch is tiny. */
 async function crowd(world: ClusterWorld): Promise<PartitionLog[]> {
   const writer = world.start();
   const logs: PartitionLog[] = [];

@@ -1,18 +1,19 @@
-// Which rows of a partition become one. Small ones come with every commit; each merge takes all of them, and those merged before that are not larger than what
-// is behind them. So bytes are written again only when their row at least doubles, and a partition has few rows besides the full ones.
+// Chooses the rows of a partition to merge. A merge takes the small rows from recent commits, plus each
+// preceding merged row that is no larger than everything selected after it. Data is therefore rewritten only
+// when its row at least doubles, and a partition has few rows that are not full.
 //
-//   [32 MB][32 MB][ 9 MB ][2 MB][300 K][1][1][1][1][1]...        unmerged: the rows of commits
-//                               ^-------- become one --------^    (300 K is not more than all behind it, 2 MB is)
+//   [32 MB][32 MB][ 9 MB ][2 MB][30 KB][1][1][1][1][1]...     1 = a row from one commit
+//                               ^------ merged into one ----^
 import type { UnmergedRow } from './upkeep.ts';
 
 const RESTING_MIN_ROWS = 4;
-/** A larger row is read well enough where it lies. */
+/** Rows above this size are already efficient to read. */
 const SMALL_ROW_BYTES = 1024 * 1024;
 
 export interface MergeLimits {
-  /** A merged row has at most so many bytes. */
+  /** The maximum size of a merged row. */
   readonly mergedMaxBytes: number;
-  /** Fewer rows than this are not worth it. */
+  /** The minimum number of rows that triggers a merge. */
   readonly mergeMinRows: number;
   /** Merged rows up to this size stay in PostgreSQL. */
   readonly mergedInlineMaxBytes: number;
@@ -21,9 +22,9 @@ export interface MergeLimits {
 type Rows = readonly UnmergedRow[];
 
 /**
- * The next rows of one partition to become one; undefined when there is nothing to do.
- * @param rows by offset, the merged ones first
- * @param isResting it is not written any more: to wait until rows are many is of no use
+ * Returns the next rows of one partition to merge, or undefined if there are none.
+ * @param rows in offset order, so merged rows come first
+ * @param isIdle true if the partition is no longer being written, so waiting for more rows is pointless
  */
 export function rowsToMerge(rows: Rows, limits: MergeLimits, isResting = false): Rows | undefined {
   const firstUnmerged = rows.findLastIndex(({ level }) => level > 0) + 1;
@@ -46,7 +47,10 @@ function fittingFrom(rows: Rows, from: number, { mergedMaxBytes }: MergeLimits):
   return rows.slice(from, to);
 }
 
-/** Of rows that will never be many: large ones stay as they are, but what PostgreSQL has between them must leave it. */
+/**
+ * Chooses from a run that will never reach `mergeMinRows`. Large rows stay, but inline rows between them must
+ * be moved out of PostgreSQL.
+ */
 function worthOfFew(rows: Rows, { mergedInlineMaxBytes }: MergeLimits, isResting: boolean): Rows | undefined {
   const firstLarge = rows.findIndex(({ length }) => length > SMALL_ROW_BYTES);
   const small = firstLarge === -1 ? rows : rows.slice(0, firstLarge);
@@ -61,7 +65,7 @@ function withEarlier(earlier: Rows, chosen: Rows, { mergedMaxBytes }: MergeLimit
   let first = earlier.length;
   for (; first > 0; first--) {
     const { length, level } = earlier[first - 1]!;
-    // What was compacted stays apart from what was not.
+    // Never merge compacted rows with uncompacted ones.
     if (level === 2 || length > bytes || bytes + length > mergedMaxBytes) break;
     bytes += length;
   }
@@ -70,7 +74,7 @@ function withEarlier(earlier: Rows, chosen: Rows, { mergedMaxBytes }: MergeLimit
 
 export const bytesOf = (rows: Rows): number => rows.reduce((sum, { length }) => sum + length, 0);
 
-/** In their order, as many together as have `maxBytes` at most; a larger one stays alone. */
+/** Splits `runs` into consecutive groups of at most `maxBytes`. A larger run forms its own group. */
 export function packed<Run extends { readonly length: number }>(
   runs: readonly Run[],
   maxBytes: number,

@@ -1,4 +1,5 @@
-// Reads rows that lie scattered over rows of PostgreSQL and objects: neighbours in an object by one request.
+// Reads the input rows of a merge from PostgreSQL and object storage. Nearby rows of one object share a
+// request.
 import type { ObjectStore } from '@moldau/runtime';
 
 import { sideBySide } from '../side-by-side.ts';
@@ -6,10 +7,10 @@ import { packed } from './merge-plan.ts';
 import { objectKey } from './object-ids.ts';
 import type { UnmergedRow, Upkeep } from './upkeep.ts';
 
-/** Bytes between two rows that are read along, since another request costs more. */
+/** Reading through a gap of up to this size is cheaper than another request. */
 const GAP_BYTES = 128 * 1024;
 const AT_ONCE = 4;
-/** An answer of PostgreSQL is taken in without a pause: commits get in between two of them. */
+/** A PostgreSQL response is parsed without yielding. Keeping it small lets commits run between responses. */
 const INLINE_BYTES_AT_ONCE = 512 * 1024;
 
 interface Range {
@@ -19,7 +20,10 @@ interface Range {
   readonly rows: UnmergedRow[];
 }
 
-/** The bytes of each row; undefined when one was replaced meanwhile. @throws DatabaseError, ObjectStoreError (rejects) */
+/**
+ * Returns the bytes of each row, or undefined if a row was replaced concurrently.
+ * @throws DatabaseError or ObjectStoreError
+ */
 export async function readSources(
   rows: readonly UnmergedRow[],
   { upkeep, objects }: { readonly upkeep: Upkeep; readonly objects: ObjectStore },

@@ -1,4 +1,3 @@
-// Many small rows become few large ones, and readers notice nothing.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
@@ -55,7 +54,7 @@ describe('merging', () => {
     }
     await world.settle(2000);
     const { rows: left, bytes } = world.sequencer.partitions[0]!;
-    // 250 KB: four full rows, then ever smaller ones.
+    // 250 KB gives four full rows, followed by rows of decreasing size.
     assert(left.length < 20, `${left.length} rows are left`);
     assert(most < 120, `there were ${most} rows`);
     assert.equal(bytes, logs[0]!.sizeInBytes);

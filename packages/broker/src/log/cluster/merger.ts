@@ -1,13 +1,17 @@
-// Puts the many small rows that commits leave behind together into few large ones, partition by partition, in the background.
+// Merges the many small rows that commits create into a few large rows per partition, in the background.
 //
-//   rows of many partitions, in objects where they lie mixed      one object in which each partition's batches lie together
-//   object a: [p1][p2][p3]   b: [p1][p3]   inline: [p2][p2]   ->   [p1 p1][p2 p2 p2][p3 p3], and one row for each
+//   before:  object a: [p1][p2][p3]   object b: [p1][p3]   inline: [p2][p2]
+//   after:   one object: [p1 p1][p2 p2 p2][p3 p3], with one row per partition
 //
-// While a partition is written, rows wait until they are many. When it comes to rest no more will come: then a few are merged, too, or they would lie scattered for good.
+// An active partition is merged once it has enough small rows. An idle partition is merged with fewer,
+// because they would otherwise stay scattered forever.
 //
-// Sources are read object by object, not row by row. A crash leaves everything as it was, and an object that the sweeper finds.
+// Input is read per object, not per row. A crash leaves the log unchanged, plus an orphaned object for the
+// garbage collector.
 //
-// Must stay true: memory is what one merge takes (`mergedMaxBytes` and the gaps between what is wanted); every batch is checked before what it came from goes.
+// Invariants:
+// - Memory use is limited to one merge: `mergedMaxBytes` plus the gaps read between rows.
+// - Every batch is verified before its source row is deleted.
 import { ObjectStoreError, type Clock, type ObjectStore, type Timer } from '@moldau/runtime';
 import { batchSizeInBytes } from '@moldau/protocol/records/batch-header.ts';
 
@@ -28,15 +32,15 @@ export interface MergeMember {
   readonly name: string;
   readonly firstOffset: number;
   readonly gone: boolean;
-  /** Rows that commits have made since the last merge, as far as it is known. */
+  /** An estimate of the rows committed since the last merge. */
   unmergedRows: number;
-  /** What was committed since it was last merged at rest. */
+  /** Bytes committed since the last idle merge. */
   bytesSinceRest: number;
 }
 
 export interface MergerParts {
   readonly clock: Clock;
-  /** What commits have left in the journal becomes rows first. */
+  /** The journal is materialized before each merge run. */
   readonly settler: { unhurried(): Promise<void>; stop(): void };
   readonly upkeep: Upkeep;
   readonly objects: ObjectStore;
@@ -46,14 +50,13 @@ export interface MergerParts {
   members(): Iterable<MergeMember>;
 }
 
-/** So many partitions are looked at together. */
 const MEMBERS_AT_ONCE = 100;
-/** Then others have their turn, however quickly these are written. */
+/** Limits the rounds per group of partitions, so that busy partitions cannot starve the others. */
 const MAX_ROUNDS = 100;
-/** A partition with fewer new bytes does not come to rest, it trickles. */
+/** A partition with fewer new bytes is treated as low-traffic rather than idle. */
 const LEAST_RESTING_BYTES = 128 * 1024;
 
-/** The rows of one partition that become one. */
+/** The rows of one partition that are merged into one row. */
 interface Run {
   readonly member: MergeMember;
   readonly rows: readonly UnmergedRow[];
@@ -64,12 +67,12 @@ export class Merger {
   readonly #parts: MergerParts;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
-  /** `bytesSinceRest` of each, as of the run before. */
+  /** Each partition's `bytesSinceIdleMerge` at the previous run. */
   readonly #seen = new WeakMap<MergeMember, number>();
-  /** Rows in front of this offset stay as they are. */
+  /** Rows before this offset are no longer considered for merging. */
   readonly #passed = new WeakMap<MergeMember, number>();
   #stopped = false;
-  /** Rows that went, for tests and metrics. */
+  /** The number of rows eliminated, for tests and metrics. */
   mergedRows = 0;
 
   constructor(parts: MergerParts) {
@@ -100,11 +103,14 @@ export class Merger {
     });
   }
 
-  /** Merges until nothing is worth it. @throws DatabaseError, ObjectStoreError, LogError (rejects): nothing is lost */
+  /**
+   * Merges until no partition qualifies.
+   * @throws DatabaseError, ObjectStoreError or LogError. No data is lost.
+   */
   async run(): Promise<void> {
     const { settler, settings } = this.#parts;
     await settler.unhurried();
-    // By number, as they lie in objects.
+    // Sort by log ID, which is the order within objects.
     const all = [...this.#parts.members()].sort((one, other) => one.number - other.number);
     const resting = all.filter((member) => this.#hasComeToRest(member));
     await this.#mergeAll(resting, true);
@@ -125,7 +131,7 @@ export class Merger {
       const tried = new Map<MergeMember, number>();
       for (let round = 0; round < MAX_ROUNDS && members.length > 0 && !this.#stopped; round++) {
         const { runs, again } = await this.#plan(members, areResting);
-        // The same rows once more: nothing came of it, and the partition may be led elsewhere.
+        // Getting the same rows again means that the merge had no effect. The leader may have changed.
         const stuck = new Set(
           runs.filter((run) => tried.get(run.member) === endOf(run)).map(({ member }) => member),
         );
@@ -138,7 +144,7 @@ export class Merger {
     }
   }
 
-  /** `again`: those that may have more behind what was looked at. */
+  /** `revisit` lists the partitions that may have more rows to merge. */
   async #plan(
     members: readonly MergeMember[],
     areResting: boolean,
@@ -163,7 +169,10 @@ export class Merger {
     return { runs, again };
   }
 
-  /** Rows of which one is lost or damaged are left behind: PostgreSQL would fill up with all that comes after them. */
+  /**
+   * Skips runs that contain a missing or corrupt row. Otherwise all later inline rows would pile up in
+   * PostgreSQL.
+   */
   async #mergeWhatIsWhole(runs: readonly Run[]): Promise<void> {
     if (this.#stopped) return;
     try {
@@ -175,7 +184,7 @@ export class Merger {
         return;
       }
       const { member, rows } = runs[0]!;
-      // Retention may just have taken them.
+      // Retention may have just deleted the rows.
       if (rows[0]!.nextOffset <= member.firstOffset) return;
       this.#passed.set(member, rows.at(-1)!.nextOffset);
       this.#parts.logger?.warn(
@@ -206,7 +215,7 @@ export class Merger {
       if (isBulk(run)) body.push({ partition, buffers: target });
       const parts = new RowParts();
       for (const row of run.rows) {
-        // Checksums of so many bytes take a while: those who produce and fetch have their turn in between.
+        // Verifying checksums is CPU-heavy, so yield to produce and fetch requests.
         if (slices.over) await slices.rest();
         const { bytes, starts } = await verifiedRow(this.#parts, partition, row, sources.get(row));
         for (const at of starts) parts.add(bytes, at, batchSizeInBytes(bytes, at));

@@ -1,25 +1,27 @@
-// Small pieces of objects, read in blocks that others find here: batches of a thousand partitions lie mixed in an object, and whoever takes those over, or
-// consumes them all, reads each of them a little later than the one before.
+// A cache of 1 MB blocks of objects. One object can hold batches of a thousand partitions. A new leader, or a
+// consumer of all those partitions, reads many small ranges of it in quick succession.
 //
-//   object   |  block 0  |  block 1  |  block 2  |          1 MB each
-//                 [p7]   [p8   ]                            small ranges come out of blocks, large ones are read as they are
+//   object   |  block 0  |  block 1  |  block 2  |
+//                 [p7]   [p8   ]          small ranges use the cache; large ranges bypass it
 //
-// Must stay true: all blocks together stay below `objectBlockBytes`; what is read is a copy, so that nobody holds on to a block for the sake of a few bytes.
-// A block can only be verified range by range, against the rows of each partition. So every read from it is
-// verified by the caller, and the first failure evicts it.
+// Invariants:
+// - The cached blocks total at most `objectBlockBytes`.
+// - Reads return copies, so a small read never pins a block in memory.
+// - A block can only be verified range by range, against each partition's rows. The caller therefore verifies
+//   every read and evicts the block at the first failure.
 import type { ObjectStore } from '@moldau/runtime';
 
 import type { SharedLogSettings } from './settings.ts';
 
 const BLOCK_BYTES = 1024 * 1024;
-/** From here on a range costs less by itself. */
+/** Ranges of at least this size are cheaper to read directly. */
 const LARGE_BYTES = BLOCK_BYTES / 4;
 
 export class ObjectBlocks {
   readonly #objects: Pick<ObjectStore, 'get'>;
-  /** So many are held at most. */
+  /** The maximum number of cached blocks. */
   readonly count: number;
-  /** By object and number, in order of use, the least recent first. */
+  /** Keyed by block index and object key, least recently used first. */
   readonly #blocks = new Map<string, Promise<Uint8Array>>();
 
   constructor(objects: Pick<ObjectStore, 'get'>, settings: Pick<SharedLogSettings, 'objectBlockBytes'>) {
@@ -27,7 +29,10 @@ export class ObjectBlocks {
     this.count = Math.floor(settings.objectBlockBytes / BLOCK_BYTES);
   }
 
-  /** Reads what fits into `into`. Resolves to how many bytes there were. @throws ObjectStoreError (rejects): leave the memory alone, some may come yet */
+  /**
+   * Fills `into` and returns the number of bytes read.
+   * @throws ObjectStoreError. Do not reuse `into` afterwards, as other requests may still write to it.
+   */
   async read(key: string, start: number, into: Uint8Array): Promise<number> {
     const { length } = into;
     if (length >= LARGE_BYTES || this.count < 2) return this.#readLarge(key, start, into);
@@ -50,7 +55,7 @@ export class ObjectBlocks {
       this.#blocks.delete(`${number} ${key}`);
   }
 
-  /** Several requests at a time: one alone is slower than the network. */
+  /** Uses concurrent requests, because a single request cannot saturate the network. */
   async #readLarge(key: string, start: number, into: Uint8Array): Promise<number> {
     const reads: Promise<Uint8Array>[] = [];
     for (let at = 0; at < into.length; at += BLOCK_BYTES) {
@@ -67,7 +72,7 @@ export class ObjectBlocks {
     const block = known ?? this.#objects.get(key, { start: number * BLOCK_BYTES, length: BLOCK_BYTES });
     this.#blocks.set(name, block);
     if (known === undefined) {
-      // What failed is tried again by the next one who needs it.
+      // Do not cache failures.
       block.catch(() => {
         if (this.#blocks.get(name) === block) this.#blocks.delete(name);
       });

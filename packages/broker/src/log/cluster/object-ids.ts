@@ -1,9 +1,13 @@
-// Ids for objects that will be written, noted in PostgreSQL ahead of their use so that no upload waits for that.
+// Allocates object IDs. They are reserved in PostgreSQL ahead of time, so that uploads do not wait for the
+// database.
 //
-//   <prefix>log/<id>       88 random bits and a format marker (bound-checksum.ts): never used again, whatever PostgreSQL or the bucket are restored to
+// An object's key is `<prefix>log/<id>`. The ID has 88 random bits and a format marker (BOUND_SUFFIX), so it
+// is never reused, even after a restore of PostgreSQL or the bucket.
 //
-// Must stay true: an id is noted before its object's first byte is sent; one that was noted long ago is not used any more, and if its object was written all the
-// same (the process had stood still) it is noted again: the sweeper may have forgotten it.
+// Invariants:
+// - An ID is reserved before the first byte of its object is sent.
+// - An expired reservation is not used. If it expires during the upload (the process was paused), the ID is
+//   reserved again, because the garbage collector may have dropped it.
 import type { Clock, ObjectStore, Random } from '@moldau/runtime';
 
 import { BOUND_SUFFIX, bindToObject, type PartitionBatches } from './bound-checksum.ts';
@@ -23,7 +27,7 @@ export interface ObjectIdParts {
 
 export interface ObjectId {
   readonly id: string;
-  /** When it was noted at the earliest, in monotonic time. */
+  /** Monotonic time just before the ID was reserved. */
   readonly sinceMs: number;
 }
 
@@ -38,13 +42,13 @@ export class ObjectIds {
     this.#binds = parts.mayBind === undefined;
   }
 
-  /** @throws DatabaseError (rejects) */
+  /** @throws DatabaseError */
   async take(): Promise<ObjectId> {
     const { settings } = this.#parts;
     this.#ids = this.#ids.filter((id) => !this.isOld(id));
     while (this.#ids.length === 0) await this.#reserve();
     const id = this.#ids.pop()!;
-    // Whoever needs the next ones finds them.
+    // Refill in the background.
     if (this.#ids.length < settings.reservedObjects / 2) this.#reserve().catch(() => {});
     return id;
   }
@@ -54,7 +58,10 @@ export class ObjectIds {
     return clock.monotonic() - sinceMs > settings.reservationMs;
   }
 
-  /** Its object has been written. @throws DatabaseError (rejects) */
+  /**
+   * Call after the object has been written.
+   * @throws DatabaseError
+   */
   async written(id: ObjectId): Promise<void> {
     if (this.isOld(id)) await this.#parts.sequencer.reserve([id.id]);
   }
@@ -81,18 +88,21 @@ export class ObjectIds {
   }
 }
 
-/** As PostgreSQL writes a uuid. */
+/** Returns a random ID in PostgreSQL's uuid format. */
 export function newObjectId(random: Random): string {
   const hex = Buffer.from(random.bytes(ID_BYTES)).toString('hex');
   return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join('-');
 }
 
-/** Where the object lies in the store. */
+/** Returns the object's key, relative to the bucket prefix. */
 export function objectKey(id: string): string {
   return `log/${id}`;
 }
 
-/** Writes an object under an id that was taken. @throws ObjectStoreError, DatabaseError (rejects): the sweeper finds what may be there */
+/**
+ * Writes an object under a reserved ID.
+ * @throws ObjectStoreError or DatabaseError. The garbage collector removes the object if it was written.
+ */
 export async function writeObject(
   objects: ObjectStore,
   ids: ObjectIds,

@@ -1,4 +1,4 @@
-// Each simulated store here keeps all promises but one; the real one keeps all.
+// Each simulated store violates exactly one guarantee.
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import { type ObjectStore, ObjectStoreError } from '@moldau/runtime';
@@ -19,7 +19,7 @@ const notFound = (): never => {
   throw new ObjectStoreError('NOT_FOUND', 'no such object');
 };
 
-/** What is wrong, what the message says of it, and how the store does it. */
+/** Each case: a description, the expected error message, and the faulty methods. */
 const UNFIT: readonly [string, RegExp, (store: SimulatedObjectStore) => Partial<ObjectStore>][] = [
   [
     'remembers that there was nothing',

@@ -1,27 +1,29 @@
-// Tries, before anything is kept in an object store, what the engine relies on. Some that speak S3 answer 200 and do something else; whoever finds that out
-// later has lost data.
+// Verifies at startup that the object store has the semantics that the engine relies on. Some S3-compatible
+// stores return 200 but behave differently, which would lose data.
 //
-//   list         the right to, and what was just written is there, in order
-//   get          what was just written, also where it was asked for before it was there (a cache may have kept that answer)
-//   get a range  that range alone
-//   put onlyNew  one of several at once wins, and the others are told
+//   LIST              is permitted, and returns new objects in order
+//   GET               returns a new object, even after an earlier 404 that a cache may have kept
+//   ranged GET        returns only that range
+//   conditional PUT   exactly one concurrent writer succeeds, and the others get an error
 //
-// Everything happens below `probe/`, under keys of its own, and is removed again; what a process left that died meanwhile, the next ones remove.
-//
-//   probe/<when, ms since 1970>-<random>/<number>
+// The probe writes to `probe/<Unix time in ms>-<random>/<index>` and deletes its objects afterwards. It also
+// deletes objects left by probes that crashed.
 
 import { type Clock, type ObjectStore, ObjectStoreError, type Random } from '@moldau/runtime';
 
-/** How many objects are written and read at once: a store of several nodes may fail to show only some of them. */
+/** The probe uses several objects, because a multi-node store may be inconsistent for only some keys. */
 const OBJECTS = 8;
 
-/** Nobody probes for so long. */
+/** Probe objects older than this were left by a crashed process. */
 const LEFT_AFTER_MS = 3_600_000;
 
 const INSTEAD =
   'Use a store that keeps what S3 promises, such as Amazon S3, MinIO or SeaweedFS, without a cache in front of it';
 
-/** @throws ObjectStoreError (rejects): `REFUSED` says what the store does wrong, and what to use instead; others when it cannot be tried */
+/**
+ * @throws ObjectStoreError with code `REFUSED` if the store is unsuitable, or with another code if the probe
+ *   could not run
+ */
 export async function probeObjectStore(
   store: ObjectStore,
   { clock, random }: { readonly clock: Clock; readonly random: Random },
@@ -43,7 +45,7 @@ export async function probeObjectStore(
       probeOnlyNew(store, contested),
     ]);
   } finally {
-    // What is left harms nobody.
+    // Leftover objects are harmless.
     await store.remove([...keys, contested]).catch(() => {});
   }
 }
@@ -89,7 +91,7 @@ async function probeOnlyNew(store: ObjectStore, key: string): Promise<void> {
   const unknown = outcomes.find((outcome) => outcome === 'UNAVAILABLE');
   if (winners.length > 1)
     throw unfit(store, `let ${winners.length} writers make the same object (If-None-Match: * has no effect)`);
-  // Whoever was given no answer may be the one that wrote it.
+  // A writer that got no response may have been the winner.
   if (winners.length === 0 && unknown === undefined)
     throw unfit(store, 'let nobody make a new object with If-None-Match: *');
   if (winners.length === 1 && !winners[0]!.equals(await store.get(key)))

@@ -1,5 +1,5 @@
-// Partitions that this process is about to lead: all that are asked for together are taken over by one statement. After another process has died that may be
-// thousands.
+// Batches concurrent requests to open partitions into one statement. After a broker fails, this process may
+// take over thousands of partitions.
 import type { Clock } from '@moldau/runtime';
 
 import { DatabaseError } from '../../database/database.ts';
@@ -31,7 +31,10 @@ export class OpenRequests {
     this.#parts = parts;
   }
 
-  /** Waits as long as PostgreSQL is away. @throws LogError (rejects) CLOSED */
+  /**
+   * Retries for as long as PostgreSQL is unavailable.
+   * @throws LogError `CLOSED`
+   */
   ask(asked: PartitionToOpen): Promise<OpenedPartition | undefined> {
     return new Promise((resolve, reject) => {
       this.#requests.push({ asked, resolve, reject });

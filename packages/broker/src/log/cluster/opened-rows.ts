@@ -1,4 +1,4 @@
-// What PostgreSQL tells of partitions that are opened, or only read.
+// Decodes the result rows of the statements that open or describe partitions.
 import type { EpochEntry } from '../leader-epochs.ts';
 import type { OpenedPartition, PartitionToFollow } from './sequencer.ts';
 
@@ -15,7 +15,7 @@ export interface OpenedRow {
   readonly content: Uint8Array | null;
 }
 
-/** As they were asked for. */
+/** Returns one result per requested partition, in request order. */
 export function inOrder(
   asked: readonly PartitionToFollow[],
   rows: readonly OpenedRow[],
@@ -45,7 +45,7 @@ function openedPartition(row: OpenedRow): OpenedPartition {
   };
 }
 
-/** `3:0 7:1500`: each epoch and where it began. */
+/** Formats `epoch:startOffset` pairs, such as `3:0 7:1500`. */
 export function epochsText(epochs: readonly EpochEntry[]): string {
   return epochs.map(({ epoch, startOffset }) => `${epoch}:${startOffset}`).join(' ');
 }

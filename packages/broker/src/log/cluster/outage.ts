@@ -41,7 +41,7 @@ export class Outage {
     await new Promise<void>((resolve) => clock.setTimer(ms, resolve));
   }
 
-  /** Records a failure that retries did not overcome. */
+  /** Records a failure that persisted despite retries. */
   failed(err: unknown): void {
     this.#since ??= this.#parts.clock.monotonic();
     if (this.#logged) return;

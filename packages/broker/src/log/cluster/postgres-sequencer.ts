@@ -1,10 +1,13 @@
-// The tables of the sequencer in earnest: every decision is one statement, which is a transaction by itself.
+// The PostgreSQL implementation of the sequencer's tables. Each operation is a single statement in its own
+// transaction.
 //
-// Must stay true:
-//   - rows are locked in the order that `database/journal-schema.ts` gives, so that statements of different processes never wait for each other in a circle;
-//   - conditions are checked on rows that are locked: what a statement sees besides is as old as its beginning;
-//   - whoever concludes something from the state of a partition has written to it in the same statement: an answer to a write is as durable as the write, an
-//     answer to a mere read may tell of what a standby never gets.
+// Invariants:
+// - Rows are locked in the order documented with the journal schema, so statements of different processes
+//   cannot deadlock.
+// - Conditions are checked on locked rows. For other rows, a statement sees only the snapshot from when it
+//   started.
+// - A statement whose result decides a partition's state also writes to that partition. The response to a
+//   write waits for the standby. A plain read could return data that is lost in a failover.
 import type { Database, Queries, Value } from '../../database/database.ts';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
 import type {
@@ -65,7 +68,7 @@ import {
 
 interface TurnRow {
   readonly turn: number;
-  /** Null: the writer has nothing. */
+  /** Null if the writer holds no partitions. */
   readonly id: number | null;
   readonly leader_epoch: number;
   readonly claim: number;
@@ -75,10 +78,10 @@ interface TurnRow {
 interface JournalRow {
   readonly writer: string;
   readonly turn: number;
-  /** With spaces between. */
+  /** Space-separated object IDs. */
   readonly objects: string;
   readonly entries: Uint8Array;
-  /** In base64. */
+  /** Base64-encoded. */
   readonly bytes: string;
 }
 
@@ -93,12 +96,12 @@ interface SpanRow {
 interface BatchesRow extends SpanRow {
   readonly object_id: string | null;
   readonly position: number;
-  /** In base64. */
+  /** Base64-encoded. */
   readonly bytes: string | null;
   readonly parts: Uint8Array | null;
 }
 
-/** Where rows end, or a commit of the journal. */
+/** Either the materialized offset range of a partition, or a journal commit. */
 type FollowedRow =
   | {
       readonly writer: null;
@@ -109,9 +112,9 @@ type FollowedRow =
   | {
       readonly writer: string;
       readonly turn: number;
-      /** With spaces between. */
+      /** Space-separated object IDs. */
       readonly objects: string;
-      /** In base64. */
+      /** Base64-encoded. */
       readonly entries: string;
     };
 
@@ -122,12 +125,12 @@ interface AbortedRow {
   readonly last_stable_offset: number;
 }
 
-/** So much of the journal is read at a time. */
+/** The approximate size limit of one journal read. */
 const JOURNAL_BYTES = 8 * 1024 * 1024;
 
 export class PostgresSequencer implements SequencerTables {
   readonly #database: Database;
-  /** Commits have a connection of their own: they never wait for one. */
+  /** A dedicated connection, so that commits never wait for the pool. */
   readonly #commits: Queries & { close(): void };
 
   constructor(database: Database) {

@@ -1,5 +1,5 @@
-// The upkeep in earnest. As everywhere here: conditions are checked on rows that are locked, and a statement that finds something else than it was told
-// fails as a whole.
+// The PostgreSQL implementation of storage maintenance. Conditions are checked on locked rows, and a
+// statement fails atomically if the rows differ from what the caller expects.
 import { DatabaseError, type Database, type Statement } from '../../database/database.ts';
 import type { RowLevel } from './sequencer.ts';
 import {
@@ -15,7 +15,7 @@ import {
 
 const MAX_OBJECTS = 1000;
 
-/** $1 partitions, $2 from which offsets. */
+/** $1 log IDs, $2 start offsets. */
 const UNMERGED: Statement = {
   name: 'log_unmerged',
   text: `
@@ -32,7 +32,7 @@ const UNMERGED: Statement = {
     order by b.partition_id, b.base_offset`,
 };
 
-/** $1 partitions, $2 base offsets. */
+/** $1 log IDs, $2 base offsets. */
 const INLINE_BYTES: Statement = {
   name: 'log_inline_bytes',
   text: `
@@ -44,9 +44,12 @@ const INLINE_BYTES: Statement = {
 };
 
 /**
- * $1 partitions, $2 leader epochs, $3 and $4 the offsets that are covered, $5 by how many rows, $6 timestamps, $7 objects, $8 positions, $9 lengths, $10 and
- * $11 where the parts lie in $14 (no length: there are none). $12 all objects, $13 the bytes that are in none, $15 levels. Where there are not as many rows as
- * there should be the division fails, and nothing is done.
+ * Builds a statement that replaces rows. If the number of old rows is not as expected, it divides by zero and
+ * rolls back.
+ *
+ * Per new row: $1 log ID, $2 leader epoch, $3 base offset, $4 next offset, $5 number of rows replaced, $6 max
+ * timestamp, $7 object, $8 position, $9 length, $10 and $11 position and length of its part index in $14
+ * (null length if none), $15 level. Shared: $12 all objects, $13 the inline bytes.
  */
 function replaceText(lock: string, besides: string): string {
   return `
@@ -86,11 +89,15 @@ function replaceText(lock: string, besides: string): string {
 }
 
 /**
- * The same batches in other rows: right whoever leads, as long as the old rows are there. So commits of the partition go on meanwhile.
+ * A merge does not change the batches, so it is safe under any leader if the old rows still exist. Its weak
+ * lock does not block commits.
  */
 const MERGE: Statement = { name: 'log_merge', text: replaceText('key share', '') };
 
-/** Other batches: only the leader knows which transactions its readers must be told of. $16 the markers of those. */
+/**
+ * Compaction changes the batches and the aborted transactions that consumers need, so it must run on the
+ * leader. $16 surviving abort markers.
+ */
 const COMPACT: Statement = {
   name: 'log_compact',
   text: replaceText(
@@ -107,7 +114,10 @@ const COMPACT: Statement = {
   ),
 };
 
-/** $1 and $2: how old, in milliseconds. What a used object is named by was there from the same commit on, so that none can come later. */
+/**
+ * Marks objects for deletion. $1 and $2: minimum ages in ms of intents and used objects. References to an
+ * object are created by the commit that marks it as used, so none can appear later.
+ */
 const DOOM: Statement = {
   name: 'log_doom',
   text: `
@@ -138,7 +148,10 @@ const DOOMED: Statement = {
     limit ${MAX_OBJECTS}`,
 };
 
-/** $1 ids, $2 how long after the first time, in milliseconds: the statement may come late, and again. */
+/**
+ * $1 object IDs, $2 minimum time since the first removal, in ms. The age check keeps a late or repeated
+ * statement safe.
+ */
 const REMOVED: Statement = {
   name: 'log_removed',
   text: `
@@ -149,7 +162,7 @@ const REMOVED: Statement = {
     update objects set state = 'removed', since = now() where id = any ($1::uuid[]) and state = 'doomed'`,
 };
 
-/** $1 so many rows at most. */
+/** $1 maximum number of rows to delete. */
 const PURGE: Statement = {
   name: 'log_purge',
   text: `
@@ -167,7 +180,7 @@ const EMPTIED: Statement = {
   text: `select id from partitions p where deleted and not exists (select from batches where partition_id = p.id)`,
 };
 
-/** $1 partitions. */
+/** $1 log IDs. */
 const FORGET: Statement = {
   name: 'log_forget',
   text: `
@@ -179,7 +192,7 @@ const FORGET: Statement = {
     delete from aborted_transactions where partition_id in (select id from gone)`,
 };
 
-/** Division by zero: rows were not as they should be. */
+/** SQLSTATE for division by zero, which the replace statements raise if the rows have changed. */
 const CHANGED = '22012';
 
 interface UnmergedDatabaseRow {

@@ -1,4 +1,5 @@
-// Merges, compactions, snapshots, reads and moves of the start run side by side: one of them is held back at its worst moment.
+// Races between merges, compactions, reads and log start offset changes. Each test delays one operation at
+// its most dangerous point.
 import assert from 'node:assert/strict';
 import test, { type TestContext } from 'node:test';
 
@@ -6,7 +7,7 @@ import { COMPACTED, KeyedWriter } from '../compaction/compaction-fixture.ts';
 import { appendMany, range, readAll } from '../log-fixture.ts';
 import { ClusterWorld } from './shared-log-fixture.ts';
 
-/** Too much for a row of PostgreSQL. */
+/** Too large to be stored inline. */
 const LARGE = 'x'.repeat(600_000);
 const UNTIL_SNAPSHOT_MS = 13_000;
 const EVERYTHING = { maxBytes: 1e7, atLeastOneBatch: true, upToOffset: Infinity };
@@ -20,7 +21,7 @@ async function compactedLog(mergeIntervalMs = 1e12) {
   return { world, process, log, writer, compact: () => log.compact(world.scheduler.clock.now()) };
 }
 
-/** The next call waits until the returned function is called. */
+/** Blocks the next call of the method until the returned function is called. */
 function holdBack(t: TestContext, { upkeep }: ClusterWorld, name: 'inlineBytes' | 'replace'): () => void {
   const { promise, resolve } = Promise.withResolvers<void>();
   const call = upkeep[name].bind(upkeep) as (asked: unknown) => Promise<unknown>;

@@ -1,21 +1,21 @@
-// What was read of rows and objects lately, in pieces of whole batches. A consumer that reads on finds the next batches here; the piece behind the one that it
-// has read to the end is fetched ahead of it.
+// An LRU cache of chunks read from PostgreSQL and object storage. When a consumer reaches the end of a chunk,
+// the next chunk is prefetched. Reads at the tail of the log bypass the cache.
 //
-// Must stay true: all pieces together stay below `readCacheBytes` (but for the one just read), those read ahead below half of it; whoever reads at the tail
-// never comes here.
+// Invariants: cached chunks total at most `readCacheBytes`, apart from the chunk just read. Read-ahead uses
+// at most half as much.
 import { PiecesAhead } from '../pieces-ahead.ts';
 import type { SharedLogSettings } from './settings.ts';
 import type { StoredBatches, StoredPiece } from './stored-batches.ts';
 
-/** What a piece counts at least: those of partitions that are followed are small, and come 50 times a second. */
+/** The minimum size charged per chunk. Followed partitions add small chunks up to 50 times a second. */
 const LEAST_BYTES = 4 * 1024;
 
-/** So many pieces that will be asked for are on their way at a time. */
+/** The maximum number of concurrent `prefetch` reads. */
 export const MAX_EXPECTED = 16;
 
 const weightOf = ({ bytes }: StoredPiece): number => Math.max(bytes.length, LEAST_BYTES);
 
-/** Whose batches they are. */
+/** The log that a chunk belongs to. */
 export interface PieceOwner {
   readonly number: number;
 }
@@ -23,11 +23,11 @@ export interface PieceOwner {
 export class ReadCache {
   readonly #stored: Pick<StoredBatches, 'read'>;
   readonly #maxBytes: number;
-  /** In order of use, the least recent first. */
+  /** Least recently used first. */
   readonly #pieces = new Map<StoredPiece, PieceOwner>();
   readonly #byOwner = new Map<PieceOwner, StoredPiece[]>();
   readonly #ahead: PiecesAhead<PieceOwner, StoredPiece>;
-  /** How often: what was on its way meanwhile is as old as what was here. */
+  /** Counts the invalidations per log. A read that overlaps an invalidation is stale and must be repeated. */
   readonly #forgotten = new WeakMap<PieceOwner, number>();
   readonly #expected = new Map<PieceOwner, { readonly offset: number; readonly arrived: Promise<void> }>();
   #bytes = 0;
@@ -41,11 +41,11 @@ export class ReadCache {
     this.#ahead = new PiecesAhead(settings);
   }
 
-  /** The piece that has `offset`, if it is here. */
+  /** Returns the cached chunk that contains `offset`, if any. */
   find(owner: PieceOwner, offset: number): StoredPiece | undefined {
     const piece = this.#byOwner
       .get(owner)
-      // Most readers are near the end.
+      // Most consumers read near the end.
       ?.findLast(({ fromOffset, toOffset }) => offset >= fromOffset && offset < toOffset);
     if (piece !== undefined) {
       this.#pieces.delete(piece);
@@ -55,8 +55,9 @@ export class ReadCache {
   }
 
   /**
-   * Reads the piece that has `offset`; undefined when nothing is stored there. It is held for the caller, who releases its memory after the last look: the
-   * cache may have dropped it by then. @throws LogError (rejects) CORRUPT, IO
+   * Reads the chunk that contains `offset`, or returns undefined if nothing is stored there. The caller must
+   * release the chunk's buffer after use.
+   * @throws LogError `CORRUPT` or `IO`
    */
   async load(owner: PieceOwner, offset: number): Promise<StoredPiece | undefined> {
     const expected = this.#expected.get(owner);
@@ -67,14 +68,14 @@ export class ReadCache {
     return piece ?? this.#load(owner, offset);
   }
 
-  /** Begins to read what somebody is about to ask for. */
+  /** Starts loading a chunk that is about to be requested. */
   expect(owner: PieceOwner, offset: number): void {
     if (this.#expected.size >= MAX_EXPECTED || this.#expected.has(owner)) return;
     if (this.find(owner, offset) !== undefined) return;
     const arrived = this.#load(owner, offset)
       .then((piece) => piece?.memory?.release())
       .finally(() => this.#expected.delete(owner));
-    // A failure is his who waits for it, or is met again.
+    // A `load` that waits for this promise reports the error. A later `load` repeats the read.
     arrived.catch(() => {});
     this.#expected.set(owner, { offset, arrived });
   }
@@ -94,7 +95,7 @@ export class ReadCache {
     return ahead ?? this.#stored.read(owner.number, offset, before);
   }
 
-  /** The piece has been read to its end: fetches what follows, below `endOffset`. */
+  /** Prefetches the chunk after `chunk`, if it starts below `endOffset`. */
   readAhead(owner: PieceOwner, piece: StoredPiece, endOffset: number): void {
     const offset = piece.toOffset;
     if (offset >= endOffset || this.find(owner, offset) !== undefined) return;
@@ -103,7 +104,7 @@ export class ReadCache {
 
   forget(owner: PieceOwner): void {
     this.#forgotten.set(owner, (this.#forgotten.get(owner) ?? 0) + 1);
-    // Each leaves the list meanwhile.
+    // Iterate over a copy, because `#drop` modifies the list.
     for (const piece of this.#byOwner.get(owner)?.slice() ?? []) this.#drop(piece);
     this.#ahead.drop(owner);
   }

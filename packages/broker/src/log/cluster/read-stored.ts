@@ -1,6 +1,7 @@
-// Reads a part of one partition that is in rows and objects, by way of the cache.
+// Serves reads of one partition from rows and objects, through the read cache.
 //
-// Must stay true: a batch that does not fit ends the read. Whoever got a later one instead would take the gap for one of compaction, and never come back.
+// Invariants: a read stops at the first batch that does not fit. If it skipped to a later batch, the consumer
+// would mistake the gap for compaction and lose data.
 import { batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
 
 import { LogError, type LogSlice, type ReadLimits } from '../partition-log.ts';
@@ -9,13 +10,16 @@ import type { PieceOwner, ReadCache } from './read-cache.ts';
 import type { StoredPiece } from './stored-batches.ts';
 
 export interface StoredLog extends PieceOwner {
-  /** What lies before is not read any more, and may be gone. */
+  /** Offsets below this are no longer read and may have been deleted. */
   readonly firstOffset: number;
-  /** What lies from here on is in memory, or not there yet. */
+  /** Offsets from here on are in the in-memory tail or do not exist yet. */
   readonly storedEnd: number;
 }
 
-/** At once when the cache has it. `offset` lies below `limits.upToOffset`. @throws LogError (rejects) CORRUPT, IO */
+/**
+ * Returns synchronously on a cache hit. `offset` must be below `limits.upToOffset`.
+ * @throws LogError `CORRUPT` or `IO`
+ */
 export function readStored(
   cache: ReadCache,
   log: StoredLog,
@@ -29,7 +33,7 @@ export function readStored(
   return hasBatchFrom(piece, offset) ? slice : loadSlice(cache, log, piece.toOffset, limits);
 }
 
-/** Begins to read what will be asked for. False: it does not lie in rows and objects. */
+/** Starts prefetching at `offset`. Returns false if the offset is outside the stored range. */
 export function expectStored(cache: ReadCache, log: StoredLog, offset: number): boolean {
   const isStored = offset >= log.firstOffset && offset < log.storedEnd;
   if (isStored) cache.expect(log, offset);
@@ -57,7 +61,7 @@ async function loadSlice(
   return NOTHING;
 }
 
-/** Compaction may have left nothing of the last offsets of a piece. */
+/** Compaction may have removed the last offsets of a chunk. */
 function hasBatchFrom({ bytes, starts }: StoredPiece, offset: number): boolean {
   const last = starts.at(-1);
   return last !== undefined && batchLastOffset(bytes, last) >= offset;
@@ -67,7 +71,7 @@ async function load(cache: ReadCache, log: StoredLog, offset: number): Promise<S
   try {
     return await cache.load(log, offset);
   } catch (error) {
-    // Retention took the rows away under the reader.
+    // Retention deleted the rows during the read.
     if (error instanceof LogError && offset < log.firstOffset) return undefined;
     throw error;
   }

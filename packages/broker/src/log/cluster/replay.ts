@@ -1,4 +1,4 @@
-// What a new owner has to learn: the last snapshot, and the batches behind it.
+// Rebuilds a partition's state on open: restores the latest snapshot and replays the batches after it.
 import { batchBaseOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
 
 import type { LeaderEpochs } from '../leader-epochs.ts';
@@ -6,7 +6,10 @@ import { LogError, type LogObserver } from '../partition-log.ts';
 import type { OpenedPartition } from './sequencer.ts';
 import type { StoredBatches, StoredPiece } from './stored-batches.ts';
 
-/** Resolves to how many bytes were read. @throws LogError CORRUPT, IO */
+/**
+ * Returns the number of bytes read.
+ * @throws LogError `CORRUPT` or `IO`
+ */
 export async function replay(
   stored: StoredBatches,
   log: { readonly epochs: LeaderEpochs },
@@ -31,7 +34,7 @@ export async function replay(
         `Nothing is stored of partition ${number} from offset ${offset} on, though it ends at ${nextOffset}.`,
       );
     for (const at of piece.starts) {
-      // The leader has gone on since a follower has looked: that is replayed when it follows.
+      // A follower can see batches committed after it opened the log. It replays those when it catches up.
       if (batchBaseOffset(piece.bytes, at) >= nextOffset) break;
       log.epochs.assign(batchLeaderEpoch(piece.bytes, at), batchBaseOffset(piece.bytes, at));
       observer.replay(piece.bytes, at);

@@ -1,9 +1,9 @@
-// Which rows may go, by the rules that Kafka has for segments: the oldest first, as long as what is left is not smaller than `retention.bytes`, and those
-// of which every record is older than `retention.ms`.
+// Applies Kafka's segment retention rules to rows. The oldest row is deleted if the rest of the log is still
+// at least `retention.bytes`, or if all of its records are older than `retention.ms`.
 import type { LogConfig } from '../partition-log.ts';
 import type { Sequencer, Span } from './sequencer.ts';
 
-/** So many rows are looked at in one go; the next ones have their turn the next time. */
+/** The maximum number of rows examined per retention check. */
 const MAX_ROWS = 10_000;
 
 export interface RetainedLog {
@@ -11,11 +11,14 @@ export interface RetainedLog {
   readonly startOffset: number;
   readonly durableEndOffset: number;
   readonly sizeInBytes: number;
-  /** Without any timestamp the time since then counts. */
+  /** Used as the timestamp of rows that have none. */
   readonly openedMs: number;
 }
 
-/** Where the log may begin, and how many rows lie before. @throws DatabaseError (rejects) */
+/**
+ * Returns the new log start offset and the number of rows before it.
+ * @throws DatabaseError
+ */
 export async function startByRetention(
   sequencer: Pick<Sequencer, 'spans'>,
   log: RetainedLog,
@@ -29,7 +32,7 @@ export async function startByRetention(
   let rows = 0;
   if (excess < 0 && retentionMs < 0) return { startOffset, rows };
   for (let wanted = 1; rows < MAX_ROWS; wanted = MAX_ROWS) {
-    // Most logs have nothing to drop, which the first row tells.
+    // Query a single row first, because most logs have nothing to delete.
     const spans = await sequencer.spans(log.number, startOffset, wanted);
     for (const span of spans) {
       excess -= span.length;

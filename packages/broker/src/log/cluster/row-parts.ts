@@ -1,24 +1,26 @@
-// Where reading may begin in a long row: at one of its parts, each a run of whole batches. Without them a reader in the middle would have to go through all
-// that lies before.
+// A sparse index of a large row. It divides the row into parts of complete batches, so that a read can start
+// in the middle.
 //
-//   part    first offset float64 | position uint32 | largest timestamp float64        20 bytes each, big-endian, by position
+// Each entry has 20 bytes, big-endian. Entries are sorted by position.
+//
+//   first offset f64 | position u32 | max timestamp f64
 import { batchBaseOffset } from '@moldau/protocol/records/batch-header.ts';
 
 import { recordsMaxTimestamp } from '../batch-check.ts';
 
 const ENTRY_BYTES = 20;
-/** A part has at least so many bytes, but for the last. */
+/** The minimum size of every part except the last. */
 const PART_BYTES = 256 * 1024;
 
 export interface RowPart {
   readonly offset: number;
-  /** Of the first byte, in the row. */
+  /** The position of the part within the row. */
   readonly position: number;
-  /** -1: no record has one. */
+  /** -1 if no record has a timestamp. */
   readonly maxTimestamp: number;
 }
 
-/** Collects the parts of a row that is being put together, batch by batch. */
+/** Builds the index while batches are added to a row. */
 export class RowParts {
   readonly #parts: { offset: number; position: number; maxTimestamp: number }[] = [];
   #end = 0;
@@ -27,7 +29,7 @@ export class RowParts {
     this.addBatches(batchBaseOffset(bytes, at), recordsMaxTimestamp(bytes, at), size);
   }
 
-  /** Several that stay together, from `offset` on. */
+  /** Adds a run of batches that starts at `offset`. The run is not split across parts. */
   addBatches(offset: number, maxTimestamp: number, size: number): void {
     const last = this.#parts.at(-1);
     if (last === undefined || this.#end - last.position >= PART_BYTES)
@@ -40,7 +42,7 @@ export class RowParts {
     return this.#parts.reduce((largest, { maxTimestamp }) => Math.max(largest, maxTimestamp), -1);
   }
 
-  /** Undefined for a row that is read from its beginning anyway. */
+  /** Returns undefined if the row has a single part and needs no index. */
   encode(): Uint8Array | undefined {
     if (this.#parts.length < 2) return undefined;
     const bytes = Buffer.alloc(this.#parts.length * ENTRY_BYTES);
@@ -64,7 +66,7 @@ export function decodeParts(parts: Uint8Array | undefined): readonly RowPart[] {
   }));
 }
 
-/** The last part that begins at `offset` or before. */
+/** Returns the last part that starts at or before `offset`. */
 export function partOf(parts: Uint8Array | undefined, offset: number): RowPart | undefined {
   return decodeParts(parts).findLast((part) => part.offset <= offset);
 }

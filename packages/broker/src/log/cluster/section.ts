@@ -1,30 +1,29 @@
-// What one partition has in one commit: a run of batches out of its tail, which become one row.
+// A section is one partition's contribution to a commit: a run of batches from its tail that becomes one row.
 import type { Tail } from '../tail.ts';
 
-/** A partition as commits see it. */
+/** The view of a partition that the group commit needs. */
 export interface CommitMember {
-  /** In the sequencer. */
   readonly number: number;
   readonly leaderEpoch: number;
   claim: number;
   readonly tail: Tail;
-  /** Bytes from `tail.taken` on. */
+  /** Total size of the batches from `tail.taken` on. */
   untakenBytes: number;
-  /** It is in the queue of those that wait. */
+  /** True while the partition is in the pending queue. */
   waiting: boolean;
-  /** So many uploads have batches of it: what comes later must not get ahead of them. */
+  /** The number of in-flight uploads that contain its batches. Later batches must not overtake them. */
   uploads: number;
-  /** It is not led here any more: nothing of it counts. */
+  /** True once the log is fenced or closed. Its pending batches are not committed. */
   readonly gone: boolean;
-  /** All batches below number `upTo` of the tail count now. */
+  /** Called when all batches below tail index `upTo` are committed. */
   committed(upTo: number): void;
-  /** Somebody else leads. */
+  /** Called when the partition has another leader. */
   fenced(): void;
 }
 
 export interface Section {
   readonly member: CommitMember;
-  /** Numbers in the tail. */
+  /** `from` and `upTo` are tail indexes. */
   readonly from: number;
   readonly upTo: number;
   readonly baseOffset: number;
@@ -34,7 +33,7 @@ export interface Section {
   readonly length: number;
 }
 
-/** Takes what waits, but at most `maxBytes` (or one batch). Something has to. */
+/** Takes pending batches up to `maxBytes`, but at least one. The partition must have a pending batch. */
 export function takeSection(member: CommitMember, maxBytes: number): Section {
   const { tail } = member;
   const from = tail.taken;

@@ -1,54 +1,66 @@
-// What the sequencer is kept in, as one process reaches it: PostgreSQL in earnest, a few maps in simulations. turn-sequencer.ts makes a sequencer of it.
+// The storage interface under FencedSequencer, implemented by PostgreSQL and by an in-memory simulation.
 //
-//   writer    a process, from its start on. `turn` moves with each of its commits, and whenever a partition is taken from it, changes its epoch, or is deleted
-//   journal   what was committed and not settled yet: no other method but `journal` finds it
+// - A writer is one run of a broker process. Its fencing token (the `turn` column) advances with each commit.
+//   It also advances when one of its partitions is taken over, changes epoch or is deleted.
+// - The journal holds commits that have not been materialized yet. Row queries do not see them.
 //
-// Must stay true: a commit names the turn, and does nothing when it is another one; a partition has one writer at a time.
+// Invariants:
+// - A commit has no effect unless it presents the writer's current fencing token.
+// - A partition has one writer at a time.
 import type { JournalEntry, JournalPiece, JournalPlace, NotedCommit } from './journal.ts';
 import type { Settlement } from './settlement.ts';
 import type { CommitRow, Ends, OpenedPartition, Owned, PartitionToOpen, Sequencer } from './sequencer.ts';
 
 export interface SequencerTables extends Omit<Sequencer, 'open' | 'claim' | 'commit' | 'follow'> {
-  /** Makes this writer the one of partitions, and ends the turn of those who were before. False: there were none, and nothing was ever committed. */
+  /**
+   * Assigns the partitions to this writer and fences their previous writers. Returns false if there were no
+   * previous writers, which means that nothing was ever committed.
+   */
   take(writer: string, asked: readonly PartitionToOpen[]): Promise<boolean>;
-  /** Claims partitions that this writer has, and tells what they are. */
+  /** Claims partitions that are assigned to this writer and returns their state. */
   open(writer: string, asked: readonly PartitionToOpen[]): Promise<Opened>;
-  /** After it no commit counts that was asked for before. */
+  /** Advances the writer's fencing token, so that no commit sent earlier can still succeed. */
   endTurn(writer: string): Promise<void>;
-  /** Claims some of what the writer has anew, and tells of all of it. */
+  /**
+   * Renews the claims of the given partitions, and returns the state of all partitions that the writer holds.
+   */
   claim(writer: string, asked: readonly Owned[]): Promise<Turn>;
-  /** Notes rows in the journal. They count from then on. */
+  /** Commits rows by writing them to the journal. */
   commit(writer: string, turn: number, noted: NotedRows): Promise<Noted>;
-  /** Of each writer that has commits in the journal, the last one. */
+  /** Returns the position of each writer's last commit in the journal. */
   journalEnds(): Promise<readonly JournalPlace[]>;
-  /** The oldest commits of a writer in the journal, in order, up to this one at most. */
+  /** Returns a page of the writer's oldest journal entries, in order, up to and including `upTo`. */
   journal(upTo: JournalPlace): Promise<readonly JournalEntry[]>;
-  /** Puts rows in place of commits in the journal, all of them or none. */
+  /** Atomically replaces journal entries with rows. */
   settle(settlement: Settlement): Promise<SettleOutcome>;
-  /** Rows and journal of some partitions at one moment: of the journal what their writers have committed behind these turns. */
+  /**
+   * Returns a consistent snapshot of the partitions' materialized ranges and of the journal commits after the
+   * given fencing tokens.
+   */
   follow(numbers: readonly number[], turns: ReadonlyMap<string, number>): Promise<Followed>;
-  /** The bytes of these pieces, one behind the other; undefined when some were settled meanwhile. */
+  /** Returns the bytes of each range, or undefined if any of them has been materialized. */
   noted(pieces: readonly JournalPiece[]): Promise<readonly Uint8Array[] | undefined>;
-  /** Resolves when all that was seen until now is there for good, whichever standby takes over. */
+  /** Resolves once everything read so far would survive a PostgreSQL failover. */
   confirm(): Promise<void>;
 }
 
 export interface Followed {
-  /** Where the rows of each partition begin and end. What is not in it is gone. */
+  /** The offset range of each partition's materialized rows. Deleted partitions are omitted. */
   readonly settled: ReadonlyMap<number, Ends>;
-  /** In the order of their turns, with what they have of these partitions. */
+  /** In fencing token order, with only the rows of the requested partitions. */
   readonly commits: readonly NotedCommit[];
 }
 
 /**
- * - `done`     rows of deleted partitions were left out
- * - `changed`  others have settled some of it meanwhile, or its object was given up
- * - `broken`   a partition does not end where its new rows begin: somebody has written who must not
+ * - `done`: success. Rows of deleted partitions were skipped.
+ * - `changed`: another process has materialized some of the entries, or the new object was marked for
+ *   deletion.
+ * - `broken`: the new rows do not start at a partition's end offset, which indicates an illegal write.
  */
 export type SettleOutcome = 'done' | 'changed' | 'broken';
 
 export interface Opened {
-  /** When that was. */
+  /** The writer's fencing token when the partitions were opened. */
   readonly turn: number;
   readonly partitions: readonly (OpenedPartition | undefined)[];
 }
@@ -66,12 +78,12 @@ export interface HeldPartition extends Owned {
 export interface NotedRows {
   readonly rows: readonly CommitRow[];
   readonly objects: readonly string[];
-  /** Of rows that lie in no object. */
+  /** The concatenated bytes of the inline rows. */
   readonly bytes: Uint8Array;
 }
 
 export interface Noted {
-  /** False: nothing was done, since it is another turn, or objects are lost. */
+  /** False if nothing was committed, because the fencing token is stale or objects were lost. */
   readonly done: boolean;
   readonly lostObjects: readonly string[];
 }

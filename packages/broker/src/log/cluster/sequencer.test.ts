@@ -1,4 +1,4 @@
-// The rules of the sequencer, on PostgreSQL and on the one for simulations: what is true of one has to be true of the other.
+// The sequencer contract, run against PostgreSQL and against the simulation.
 import assert from 'node:assert/strict';
 import { beforeEach, it } from 'node:test';
 
@@ -368,7 +368,7 @@ await onBothKinds('sequencer', (begin) => {
   });
 });
 
-/** It is done, and nobody hears of it. */
+/** Wraps the tables so that commits succeed but their responses are lost. */
 function withoutAnswer(tables: SequencerTables): SequencerTables {
   return new Proxy(tables, {
     get:

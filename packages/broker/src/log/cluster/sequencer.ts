@@ -1,66 +1,86 @@
-// Who decides in the cluster engine: which batches count, in which order, and who may add the next ones. turn-sequencer.ts, over tables in
-// PostgreSQL (postgres-sequencer.ts), or a few maps in simulations (simulated-sequencer.ts); both pass the same tests.
+// The sequencer decides which batches are committed, in which order, and which process may append.
+// FencedSequencer implements it on PostgreSQL or on simulated tables. Both pass the same tests.
 //
-//   partition   leader epoch | claim | start offset ........ next offset
-//                   |            |                               |
-//                   |            |        a commit names all three, and counts only if they are still so
-//                   |            raised by whoever opens the partition, or asks what became of a commit whose answer was lost
-//                   raised with the change of the metadata that moves the leader
+// A commit succeeds only if these three values of the partition still match:
+// - the leader epoch, which the metadata increments on a leader change;
+// - the claim, which is incremented when the partition is opened or when a commit's outcome is unknown;
+// - the next offset.
 //
-//   object      intent --commit--> used --no row names it any more--> doomed --> gone
-//                  \--its time is over, or nobody wants it-----------> doomed
+// An object goes through these states. 'doomed' means marked for deletion.
 //
-// Must stay true:
-//   - a commit checks everything inside itself, and does all of it for a partition or nothing;
-//   - once a claim is answered, no commit that was asked for before can count any more: where it says that the partition ends, it ends;
-//   - what any answer tells is durable, wherever PostgreSQL's standby takes over;
-//   - an object is named by rows of one commit only, the one that takes its intent.
+//   'intent' --commit--> 'used' --unreferenced--> 'doomed' --> deleted
+//       \--expired or abandoned-----------------> 'doomed'
+//
+// Invariants:
+// - A commit checks all its conditions within its own transaction, and is atomic per partition.
+// - Once a claim returns, no earlier commit can still succeed. The end offset that it reports is final.
+// - Every result is durable across a PostgreSQL failover.
+// - Only the commit that consumes an object's intent creates rows that reference the object.
+//
+// All methods may reject with DatabaseError.
 import type { AbortedTransaction } from '../aborted-transaction.ts';
 import type { EpochEntry } from '../leader-epochs.ts';
 
 export interface Sequencer {
   /**
-   * Takes partitions over in an epoch: claims them, and tells what they are. Undefined where somebody leads in another epoch, or the topic was deleted.
-   * All methods: @throws DatabaseError (rejects)
+   * Claims the partitions for their leader epochs and returns their state. An element is undefined if the
+   * epoch does not match or the topic was deleted.
    */
   open(asked: readonly PartitionToOpen[]): Promise<readonly (OpenedPartition | undefined)[]>;
-  /** What partitions are, for who only reads them. Undefined where there is none (any more). */
+  /**
+   * Returns the state of the partitions without claiming them. An element is undefined if the partition does
+   * not exist.
+   */
   look(asked: readonly PartitionToFollow[]): Promise<readonly (FollowedPartition | undefined)[]>;
   /**
-   * Where the partitions that are only read here begin and end now, by their numbers: always all of them. What is not in the answer is gone. The next question
-   * comes after the answer to the one before.
+   * Returns the current offset range of each partition, by log ID. Deleted partitions are omitted. Always
+   * pass all followed partitions. Calls must not overlap.
    */
   follow(numbers: readonly number[]): Promise<ReadonlyMap<number, Ends>>;
-  /** Whether a partition is still led in this epoch. */
+  /** Returns true if the partition is still in this leader epoch. */
   isLed(partition: Owned): Promise<boolean>;
-  /** Claims partitions anew, by their numbers. What is not in the answer belongs to someone else. */
+  /**
+   * Renews the claims and returns them by log ID. Partitions that now belong to another writer are omitted.
+   */
   claim(asked: readonly Owned[]): Promise<ReadonlyMap<number, Claim>>;
-  /** Notes that objects of these ids will be written, or were. What is known already stays as it is. */
+  /** Registers an intent for each object ID. IDs that are already registered are unchanged. */
   reserve(objects: readonly string[]): Promise<void>;
-  /** Makes batches of many partitions count. @throws LogError (rejects) FAILED: what was committed is not there any more as it was */
+  /**
+   * Commits batches of many partitions.
+   * @throws LogError `FAILED` if previously committed data has been lost
+   */
   commit(group: CommitGroup): Promise<CommitOutcome>;
-  /** Where batches lie, from the row that holds `offset` on (or the first behind it), in order. */
+  /** Returns rows in offset order, starting with the row that contains `offset` or the first row after it. */
   rows(partition: number, offset: number, limits: RowLimits): Promise<readonly StoredRow[]>;
-  /** Keeps what the next owners need in place of the log before. A newer one stays. */
+  /**
+   * Saves producer snapshots, so that the next leader need not replay the whole log. Never overwrites a newer
+   * snapshot.
+   */
   saveSnapshots(snapshots: readonly SnapshotToSave[]): Promise<void>;
-  /** Aborted transactions that were saved, with markers from `fromOffset` to before `endOffset`, up to the first whose last stable offset reaches `upToOffset`. */
+  /**
+   * Returns the saved aborted transactions with markers in [fromOffset, endOffset). Stops after the first one
+   * whose last stable offset reaches `upToOffset`.
+   */
   aborted(
     partition: number,
     fromOffset: number,
     endOffset: number,
     upToOffset: number,
   ): Promise<readonly AbortedTransaction[]>;
-  /** Rows without their bytes, from the one that holds `offset` on. */
+  /** Returns rows without their bytes, starting with the row that contains `offset`. */
   spans(partition: number, offset: number, maxRows: number): Promise<readonly Span[]>;
-  /** The first row with offsets from `offset` on that has a timestamp of `timestamp` or later. */
+  /** Returns the first row from `offset` on whose max timestamp is at least `timestamp`. */
   findTime(partition: number, offset: number, timestamp: number): Promise<Span | undefined>;
-  /** The first row with offsets from `offset` on that has the largest timestamp of them all. */
+  /** Returns the first row from `offset` on that has the largest max timestamp. */
   findLargestTime(partition: number, offset: number): Promise<Span | undefined>;
-  /** Nothing below `offset` is wanted any more: takes the rows away that lie below it. Undefined where somebody else leads. Never goes back. */
+  /**
+   * Advances the log start offset and deletes the rows below it. The start offset never decreases. Returns
+   * undefined if the leader has changed.
+   */
   moveStart(partition: Owned, offset: number): Promise<Start | undefined>;
 }
 
-/** What a row covers. The rows of a partition lie one behind the other, without a gap. */
+/** The offset range of a row. The rows of a partition are contiguous. */
 export interface Extent {
   readonly baseOffset: number;
   readonly nextOffset: number;
@@ -73,12 +93,12 @@ export interface Span extends Extent {
   readonly level: RowLevel;
 }
 
-/** 0: as it was committed; 1: merged of several; 2: compacted: between its batches, and at both ends, offsets may be missing. */
+/** 0: as committed. 1: merged. 2: compacted, so offsets may be missing anywhere in the row. */
 export type RowLevel = 0 | 1 | 2;
 
 export interface Start {
   readonly startOffset: number;
-  /** Bytes of the rows that went. */
+  /** Total size of the deleted rows. */
   readonly freedBytes: number;
 }
 
@@ -93,7 +113,7 @@ export interface PartitionToOpen extends PartitionToFollow {
 }
 
 export interface Owned {
-  /** What the partition is called in all other calls. */
+  /** The partition's numeric ID in PostgreSQL (`partitions.id`). This is not the partition index. */
   readonly number: number;
   readonly leaderEpoch: number;
 }
@@ -116,28 +136,28 @@ export interface FollowedPartition extends Ends {
 
 export interface OpenedPartition extends Claim, FollowedPartition {}
 
-/** What follows from all batches below `offset`. */
+/** The state derived from all batches below `offset`. */
 export interface Snapshot {
   readonly number: number;
   readonly offset: number;
-  /** The observer's; undefined when it had nothing to remember. */
+  /** The observer's producer state, or undefined if it has none. */
   readonly content: Uint8Array | undefined;
   readonly epochs: readonly EpochEntry[];
 }
 
 export interface SnapshotToSave extends Snapshot {
-  /** Transactions with markers below `offset` that were not saved yet. */
+  /** Unsaved aborted transactions with markers below `offset`. */
   readonly aborted: readonly AbortedTransaction[];
 }
 
 export interface CommitGroup {
-  /** One for each partition, by number. */
+  /** One per partition, sorted by log ID. */
   readonly heads: readonly CommitHead[];
-  /** Their batches: each head's rows follow one another from its base offset to its next one. */
+  /** The rows of each partition cover its head's offset range without gaps. */
   readonly rows: readonly CommitRow[];
-  /** The bytes of all rows that lie in no object. */
+  /** The bytes of the inline rows. */
   readonly inline: readonly Uint8Array[];
-  /** The objects that rows name. */
+  /** The objects that the rows reference. */
   readonly objects: readonly string[];
 }
 
@@ -145,7 +165,7 @@ export interface CommitHead extends Owned {
   readonly claim: number;
   readonly baseOffset: number;
   readonly nextOffset: number;
-  /** Of all its rows. */
+  /** Total size of the partition's rows, in bytes. */
   readonly length: number;
 }
 
@@ -154,28 +174,31 @@ export interface CommitRow extends Extent, RowPlace {
 }
 
 export interface RowPlace {
-  /** The object that has the bytes; undefined: they are `inline`. */
+  /** The object that holds the bytes, or undefined if they are inline. */
   readonly object: string | undefined;
-  /** Where they begin in the object, or in all that is inline. */
+  /** The position of the bytes in the object or in the inline data. */
   readonly position: number;
 }
 
 export interface CommitOutcome {
-  /** These cannot be committed with (any more). When there are any, nothing was done. */
+  /** Objects that have no valid intent. If there are any, nothing was committed. */
   readonly lostObjects: readonly string[];
-  /** Partitions of which nothing was committed: their epoch, claim or offset is another. All others were. */
+  /**
+   * Log IDs of the partitions that were rejected because their epoch, claim or offset did not match. All
+   * others were committed.
+   */
   readonly refused: readonly number[];
 }
 
 export interface RowLimits {
   readonly maxRows: number;
-  /** Stops behind the row that reaches so many bytes. */
+  /** The result ends with the row that reaches this total size. */
   readonly maxBytes: number;
 }
 
 export interface StoredRow extends Span, RowPlace {
-  /** The batches themselves, unless an object has them. */
+  /** The batches, or undefined if they are in an object. */
   readonly bytes: Uint8Array | undefined;
-  /** Of a long row: where reading may begin, see row-parts.ts. */
+  /** The encoded part index of a large row. See `RowPartsBuilder`. */
   readonly parts: Uint8Array | undefined;
 }

@@ -1,71 +1,80 @@
-// What can be set about the log of the cluster engine, with the defaults and why they are what they are. Bytes and milliseconds throughout.
+// Tuning options of the cluster engine and their defaults. Sizes are in bytes and times in milliseconds.
 import type { TailLimits } from '../tail-memory.ts';
 
 export interface SharedLogSettings extends TailLimits {
-  /** A commit carries at most so many bytes of batches into PostgreSQL (twice as many while the store stalls); what is more goes to an object first. */
+  /**
+   * The maximum inline bytes per commit, doubled while object storage is stalled. The rest is uploaded to an
+   * object.
+   */
   readonly inlineMaxBytes: number;
-  /** ... and no more than this of one partition. */
+  /** The maximum inline bytes per partition and commit. */
   readonly inlinePartitionMaxBytes: number;
-  /** PostgreSQL takes no more than this of batches in the long run, but for a few bytes of each commit: all else goes to objects. */
+  /** The sustained rate limit for inline bytes. Each commit may still carry a small minimum. */
   readonly inlineBytesPerSecond: number;
-  /** Commits that lie in the journal are settled when they have so many bytes, which are in memory until then. With three times as many commits wait. */
+  /**
+   * Journal entries are kept in memory and materialized once they reach this size. At three times this size,
+   * commits wait.
+   */
   readonly settleBytes: number;
-  /** So many bytes of them are worth an object. */
+  /** Materialization writes an object only if it has at least this many bytes. */
   readonly settledObjectBytes: number;
-  /** An upload begins as soon as so much waits for one ... */
+  /** An upload starts once this many bytes are pending. */
   readonly objectBytes: number;
-  /** ... or no more has come for so long ... */
+  /** An upload also starts if no new batch has arrived for this long. */
   readonly uploadLookMs: number;
-  /** ... or the one before ended so long ago. */
+  /** An upload also starts this long after the previous upload finished. */
   readonly uploadWaitMs: number;
-  /** When no upload has ended for so long, nothing waits for the store that can do without it. */
+  /**
+   * Object storage is considered stalled if no upload finishes for this long. Batches are then committed
+   * inline where possible.
+   */
   readonly uploadStalledMs: number;
-  /** An object takes what waits, but no more than this (a single batch is never split). */
+  /** The maximum size of an uploaded object. A single batch is never split. */
   readonly objectMaxBytes: number;
-  /** Uploads under way at a time. */
+  /** The maximum number of concurrent uploads. */
   readonly maxUploads: number;
-  /** Ids of objects that are noted in PostgreSQL ahead of their use. */
+  /** The number of object IDs to reserve in PostgreSQL at a time. */
   readonly reservedObjects: number;
-  /** A reserved id is used within this time, or never: the sweeper takes what is much older. */
+  /** A reserved ID must be used within this time. The garbage collector removes much older reservations. */
   readonly reservationMs: number;
-  /** After a failure of PostgreSQL or of the object store: the first pause, which doubles up to the longest. */
+  /** The initial backoff after a PostgreSQL or object storage failure. It doubles up to `maxRetryMs`. */
   readonly retryMs: number;
   readonly longestRetryMs: number;
-  /** What the owner knows of a partition is kept for the next one after so many new bytes ... */
+  /** A producer snapshot is saved after this many new bytes. */
   readonly snapshotBytes: number;
-  /** ... or this long after the last time, if there is anything new. */
+  /** A producer snapshot is also saved after this interval, if the log has changed. */
   readonly snapshotIntervalMs: number;
-  /** Memory for what was read from rows and objects. */
+  /** The size of the read cache. */
   readonly readCacheBytes: number;
-  /** Memory for blocks of objects in which batches of many partitions lie mixed. */
+  /** The size of the object block cache. */
   readonly objectBlockBytes: number;
-  /** How much is read at first ... */
+  /** The size of the first read at a new position. */
   readonly firstReadBytes: number;
-  /** ... and at a time by those who read on. */
+  /** The size of subsequent sequential reads. */
   readonly readAheadBytes: number;
   /** Attempts for a read that fails verification, or whose object a merge has replaced. */
   readonly readAttempts: number;
-  /** How often small rows are looked for. */
+  /** The interval between merge runs. */
   readonly mergeIntervalMs: number;
-  /** A partition has something to merge when commits have left so many rows. */
+  /** The number of unmerged rows that triggers a merge. */
   readonly mergeMinRows: number;
-  /** Merged rows have at most so many bytes; a merge has all of them in memory. */
+  /** The maximum size of a merged row. A merge holds the entire row in memory. */
   readonly mergedMaxBytes: number;
-  /** Settled and merged rows up to this size stay in PostgreSQL: an object for each would cost more. */
+  /** Materialized and merged rows up to this size stay inline, because an object would cost more. */
   readonly mergedInlineMaxBytes: number;
-  /** A log with less that is dirty is not compacted by itself. */
+  /** Background compaction skips logs with fewer dirty bytes. */
   readonly compactMinBytes: number;
-  /** How often each process looks for what nobody needs, on average. */
+  /** The average interval between garbage collection runs in each process. */
   readonly sweepIntervalMs: number;
-  /** An object that was noted and not committed for so long is given up. */
+  /** A reserved object that is still uncommitted after this time is marked for deletion. */
   readonly intentMs: number;
-  /** An object that no row names any more is kept for readers that found one just before. */
+  /** How long an unreferenced object is kept for in-flight reads. */
   readonly graceMs: number;
-  /** What was removed is removed once more: an upload may have been under way. */
+  /** A deleted object is deleted again after this time, in case an upload was still in flight. */
   readonly againMs: number;
   /** `log.retention.check.interval.ms`. */
   readonly retentionCheckIntervalMs: number;
-  /** A stop waits at most so long for what is under way. */
+  /** The maximum time that shutdown waits for in-flight commits. */
   readonly closeBudgetMs: number;
 }
 

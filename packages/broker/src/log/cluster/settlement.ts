@@ -1,36 +1,37 @@
-// How commits of the journal become rows: few, however many commits there were.
+// Plans a materialization, which combines many journal entries into a few rows.
 //
-//   commit 7   [p1: ab][p2: x][p3: in object o]         p1   [ab cd]            a run: what follows one another in the journal
+//   commit 7   [p1: ab][p2: x][p3: in object o]         p1   [ab cd]         consecutive inline data forms a
+//                                                                            run
 //   commit 8   [p1: cd]       [p3: in object q]  --->   p2   [x y]
-//   commit 9           [p2: y]                          p3   [in o][in q]       what lies in objects stays as it is
+//   commit 9           [p2: y]                          p3   [in o][in q]    rows in objects are unchanged
 //
-// The bytes of a run go into its row, or those of all long runs into one new object.
+// The bytes of a run are stored inline in its row. Alternatively, all large runs share one new object.
 import type { JournalEntry, JournalPlace } from './journal.ts';
 import { RowParts } from './row-parts.ts';
 import type { CommitHead, CommitRow } from './sequencer.ts';
 
-/** A row that has its bytes is read as a whole. */
+/** The size limit of an inline row, which is always read in full. */
 const INLINE_ROW_BYTES = 256 * 1024;
 
-/** Where a partition has to have ended, and ends now. */
+/** `baseOffset` is the partition's expected end offset, and `nextOffset` is its new end offset. */
 export interface SettledHead extends Pick<CommitHead, 'number' | 'baseOffset' | 'nextOffset' | 'length'> {
-  /** How many all its rows have: as many as lie in between, if they follow one another. */
+  /** The total number of offsets in the rows. Equals `nextOffset - baseOffset` if there are no gaps. */
   readonly offsets: number;
 }
 
 export interface SettledRow extends CommitRow {
-  /** As row-parts.ts writes them. */
+  /** The encoded part index. See `RowPartsBuilder`. */
   readonly parts: Uint8Array | undefined;
 }
 
 export interface Settlement {
-  /** What it is made of, and replaces: commits of one writer, at least one, by their turns. */
+  /** The journal entries to replace: at least one, all from the same writer, in fencing token order. */
   readonly places: readonly JournalPlace[];
-  /** By number. */
+  /** Sorted by log ID. */
   readonly heads: readonly SettledHead[];
   readonly rows: readonly SettledRow[];
   readonly inline: readonly Uint8Array[];
-  /** The one that was written for it: its intent has to be open. */
+  /** The object written for this materialization, if any. Its intent must still be valid. */
   readonly object: string | undefined;
 }
 
@@ -39,11 +40,11 @@ export interface Run {
   nextOffset: number;
   length: number;
   readonly parts: RowParts;
-  /** None where an object has the bytes. */
+  /** Empty if the bytes are in an object. */
   readonly pieces: Uint8Array[];
 }
 
-/** By partition and offset. `entries`: those of a writer in the order of their turns. */
+/** Groups one writer's entries, given in fencing token order, into runs sorted by log ID and offset. */
 export function runsOf(entries: readonly JournalEntry[], maxBytes = INLINE_ROW_BYTES): Run[] {
   const runs: Run[] = [];
   const lastOf = new Map<number, Run>();
@@ -67,12 +68,12 @@ export function runsOf(entries: readonly JournalEntry[], maxBytes = INLINE_ROW_B
 const goesOn = ({ first, nextOffset }: Run, row: CommitRow): boolean =>
   first.object === undefined && row.object === undefined && nextOffset === row.baseOffset;
 
-/** Those that have more than so many bytes in the journal. */
+/** Returns the inline runs that are larger than `inlineMaxBytes`. */
 export function bulkOf(runs: readonly Run[], inlineMaxBytes: number): Run[] {
   return runs.filter(({ first, length }) => first.object === undefined && length > inlineMaxBytes);
 }
 
-/** `uploaded`: an object with the bytes of some of the runs, in their order. */
+/** @param uploaded an object that holds the bytes of the runs in `bulk`, in that order */
 export function settlementOf(
   entries: readonly JournalPlace[],
   runs: readonly Run[],

@@ -1,4 +1,4 @@
-// Much that was committed in small pieces leaves PostgreSQL when it is settled, and nothing depends on the store for that.
+// Materialization moves large amounts of inline data to object storage, but never depends on object storage.
 import assert from 'node:assert/strict';
 import { it, mock } from 'node:test';
 
@@ -14,7 +14,7 @@ const AT_ONCE = { intentMs: 0, graceMs: 0, againMs: 0 };
 const LONG = 'x'.repeat(300 * KB);
 
 await onBothKinds('settler', (begin) => {
-  /** Two long commits of one partition and a short one of another, whose upload has begun. */
+  /** Makes two large commits to one partition and a small one to another, then starts the upload. */
   async function uploading() {
     const world = await begin();
     const id = newObjectId(random);
@@ -102,7 +102,7 @@ await onBothKinds('settler', (begin) => {
   });
 });
 
-/** 1 MB a second. */
+/** Writes 1 MB per second. */
 async function write(world: ClusterWorld, log: PartitionLog, commits: number): Promise<void> {
   for (let commit = 0; commit < commits; commit++) {
     appendMany(log, 1, { size: 100 * KB });

@@ -1,14 +1,14 @@
-// Makes rows of what commits have left in the journal: of its own from memory, of those of others by reading them back.
+// Materializes journal entries into rows of `batches`. This process's own entries come from memory. Entries
+// of other writers are read back from PostgreSQL.
 //
-//   noted --> unsettled --+-- somebody needs rows now, or it is little -------------------> one statement, with the bytes
-//                         \-- there is time, and it is much --> an object --+-------------> one statement that names it
-//                                                                           \-- it fails --> as above
+// Small or urgent materializations send the bytes inline in one statement. Large background ones first upload
+// an object, and fall back to inline if the upload fails. With an object, PostgreSQL writes the bytes only
+// once and never has to return them for a merge.
 //
-// By way of an object PostgreSQL writes the bytes once, and never has to give them back for a merge.
-//
-// Must stay true:
-//   - nobody waits for that upload: who needs rows meanwhile settles without it, and the object is left to the sweeper;
-//   - commits are forgotten here only when the journal does not have them any more.
+// Invariants:
+// - No reader waits for that upload. A reader that needs the rows materializes them inline, and the object
+//   becomes garbage.
+// - Entries are dropped from memory only after they have left the journal.
 import { ObjectStoreError } from '@moldau/runtime';
 
 import { LogError } from '../partition-log.ts';
@@ -19,17 +19,23 @@ import type { SequencerTables } from './sequencer-tables.ts';
 import type { SharedLogSettings } from './settings.ts';
 import { bulkOf, runsOf, settlementOf, type Settlement } from './settlement.ts';
 
-/** What a row counts besides its bytes: those that name objects stay as many as they are, others come together. */
+/** The overhead charged per row. Object rows cost more because they cannot be combined. */
 const BYTES_OF_ROW = 100;
 const BYTES_OF_OBJECT_ROW = 1000;
-/** Times `settleBytes`: what is being settled, and twice as much behind it. */
+/** Commits wait at this multiple of `materializeBytes`: one part being materialized and two parts queued. */
 const FULL_AT = 3;
-/** After an upload that came too late, so many settlements do without: the store is slow, or rows are needed all the time. */
+/**
+ * After a wasted upload, this many materializations skip the upload. Either the store is slow or readers need
+ * the rows constantly.
+ */
 const RESTS_AFTER_LATE = 8;
 
 export interface SettlerOptions {
   readonly settings: Pick<SharedLogSettings, 'settleBytes' | 'settledObjectBytes' | 'mergedInlineMaxBytes'>;
-  /** Writes an object and resolves to its id. Without it all stays in PostgreSQL. @throws ObjectStoreError, DatabaseError (rejects) */
+  /**
+   * Writes an object and resolves to its ID. If omitted, all data stays in PostgreSQL.
+   * @throws ObjectStoreError or DatabaseError
+   */
   readonly upload?: (body: readonly PartitionBatches[]) => Promise<string>;
 }
 
@@ -37,18 +43,18 @@ export class Settler {
   readonly #tables: SequencerTables;
   readonly #options: SettlerOptions;
   readonly #statements = new Serial();
-  /** Commits of this process, the oldest first. */
+  /** This process's unmaterialized commits, oldest first. */
   #entries: JournalEntry[] = [];
-  /** By partition: where the first of its batches in them begins. */
+  /** By log ID: the first unmaterialized offset. */
   readonly #from = new Map<number, number>();
   #bytes = 0;
   #unhurried: Promise<void> | undefined;
   #rests = 0;
   #stopped = false;
   #giveUpUpload: (() => void) | undefined;
-  /** Where the journal ended at the last `leftOver`. */
+  /** The journal ends at the last call of `materializeAbandoned`. */
   #seenEnds: readonly JournalPlace[] = [];
-  /** What this process has committed cannot be right: it must not go on. */
+  /** Set if the database contradicts this process's commits. The process must stop. */
   failure: LogError | undefined;
 
   constructor(tables: SequencerTables, options: SettlerOptions) {
@@ -56,33 +62,39 @@ export class Settler {
     this.#options = options;
   }
 
-  /** Commits have to wait for `own`. */
+  /** True if commits must wait for `materializeOwn`. */
   get isFull(): boolean {
     return this.#bytes >= FULL_AT * this.#options.settings.settleBytes;
   }
 
-  /** This process has committed. */
+  /** Tracks a commit of this process. */
   noted(entry: JournalEntry): void {
     this.#keep(entry);
-    // What fails now is tried again, at the latest by who reads.
+    // A failure is retried later, at the latest by the next read.
     if (this.#bytes >= this.#options.settings.settleBytes && this.#unhurried === undefined)
       this.unhurried().catch(() => {});
   }
 
-  /** Settles what this process has committed so far. @throws DatabaseError, LogError (rejects), as all that follow */
+  /**
+   * Materializes this process's commits so far.
+   * @throws DatabaseError or LogError, like the other materialize methods
+   */
   own(): Promise<void> {
     return this.#statements.run(async () => {
       if (this.#entries.length > 0) await this.#settleOwn(inlineSettlement(this.#entries));
     });
   }
 
-  /** The same, if a partition has batches in it at `offset` or before. */
+  /** Calls `materializeOwn` if the partition has unmaterialized batches at or before `offset`. */
   async ownAt(number: number, offset: number): Promise<void> {
     const from = this.#from.get(number);
     if (from !== undefined && offset >= from) await this.own();
   }
 
-  /** The same by way of an object, where that is worth it. If one is under way already, that is all. */
+  /**
+   * Like `materializeOwn`, but uploads an object if there is enough data. Joins a run that is already in
+   * progress.
+   */
   unhurried(): Promise<void> {
     this.#unhurried ??= this.#byObject().finally(() => {
       this.#unhurried = undefined;
@@ -90,18 +102,24 @@ export class Settler {
     return this.#unhurried;
   }
 
-  /** Settles all that the journal has now. Not what comes meanwhile: in a busy cluster that has no end. */
+  /**
+   * Materializes all entries that are in the journal now. Later entries are excluded, because the journal of
+   * a busy cluster is never empty.
+   */
   async all(): Promise<void> {
     for (const last of await this.#tables.journalEnds()) await this.upTo(last);
   }
 
-  /** Settles what was there at the call before, too: a process that lives does it itself, for less. */
+  /**
+   * Materializes the entries that were already in the journal at the previous call. A live writer
+   * materializes its own entries sooner and more cheaply.
+   */
   async leftOver(): Promise<void> {
     for (const last of this.#seenEnds) await this.upTo(last);
     this.#seenEnds = await this.#tables.journalEnds();
   }
 
-  /** Settles the commits of one writer. */
+  /** Materializes one writer's commits up to and including `last`. */
   async upTo(last: JournalPlace): Promise<void> {
     for (;;) {
       const entries = await this.#tables.journal(last);
@@ -110,7 +128,7 @@ export class Settler {
     }
   }
 
-  /** No upload is waited for any more. The journal keeps all for the next owner. */
+  /** Stops waiting for uploads. The entries stay in the journal for the next leader. */
   stop(): void {
     this.#stopped = true;
     this.#giveUpUpload?.();
@@ -150,7 +168,7 @@ export class Settler {
     });
   }
 
-  /** `settlement`: of the oldest entries. */
+  /** `materialization` must cover a prefix of `#entries`. */
   async #settleOwn(settlement: Settlement): Promise<void> {
     const { places } = settlement;
     try {
@@ -175,7 +193,7 @@ export class Settler {
     }
   }
 
-  /** False: nothing was done. */
+  /** Returns false if nothing was changed. */
   async #settle(settlement: Settlement): Promise<boolean> {
     const outcome = await this.#tables.settle(settlement);
     if (outcome !== 'broken') return outcome === 'done';

@@ -1,4 +1,4 @@
-// For tests: processes of a simulated cluster, each with a log store over the same sequencer and the same object store.
+// A simulated cluster for tests. Each process has its own log store on a shared sequencer and object store.
 import type { Clock } from '@moldau/runtime';
 import {
   SimulatedObjectStore,
@@ -27,7 +27,7 @@ export class ClusterWorld {
   readonly upkeep: SimulatedUpkeep;
   readonly faults = databaseFaults();
   cleaner: Partial<CleanerSettings> = {};
-  /** See `ObjectIdParts.mayBind`. It applies to processes that start later. */
+  /** See `ObjectIdAllocatorDeps.mayBind`. Applies to processes that start later. */
   mayBind: (() => Promise<boolean>) | undefined;
   readonly objects: SimulatedObjectStore;
   readonly #settings: Partial<SharedLogSettings>;
@@ -52,7 +52,7 @@ export class ClusterWorld {
     return this.scheduler.runFor(ms);
   }
 
-  /** What commits have left in the journal becomes rows, as it does by itself after a while. */
+  /** Materializes the whole journal now instead of waiting for the background task. */
   emptyJournal(): Promise<void> {
     return new TurnSequencer(this.sequencer, 'somebody').settler.all();
   }
@@ -66,7 +66,7 @@ export class ClusterProcess {
   readonly infos: string[] = [];
   readonly witnesses: Witness[] = [];
   readonly #world: ClusterWorld;
-  /** Its way to the database. */
+  /** This process's fault-injecting connection to the database. */
   readonly database: Unreliable;
   readonly #objects: SimulatedProcessObjectStore;
 
@@ -95,7 +95,7 @@ export class ClusterProcess {
     );
   }
 
-  /** The metadata makes this process the leader, and it opens the partition. */
+  /** Makes this process the leader and opens the partition. */
   lead(partition: number, leaderEpoch = 0, config: LogConfig = TEST_CONFIG): Promise<PartitionLog> {
     this.#world.sequencer.lead(TOPIC_ID, partition, leaderEpoch);
     return this.open(partition, leaderEpoch, config);

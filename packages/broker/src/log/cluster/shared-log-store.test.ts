@@ -1,4 +1,3 @@
-// The log of the cluster engine: what one process appends, it and the next owner read.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
@@ -42,7 +41,7 @@ describe('the log of the cluster engine', () => {
       logs.map((log) => log.durableEndOffset),
       [0, 0, 1],
     );
-    // Behind the upload, however small.
+    // Even a small batch waits for an earlier upload of its partition.
     logs[0]!.append([batchAt(20)]);
     await world.settle(6);
     assert.equal(logs[0]!.durableEndOffset, 0);

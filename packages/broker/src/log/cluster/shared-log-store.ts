@@ -1,11 +1,14 @@
-// The log store of the cluster engine: what this process leads, over rows of PostgreSQL and objects of an object store.
+// The log store of the cluster engine. It holds the partitions that this process leads and stores them in
+// PostgreSQL and object storage.
 //
-//   partitions   epoch, claim, start and next offset     who may commit, and where
-//   batches      one row a commit and partition          where the bytes are, or the bytes
-//   objects      log/<id>                                batches of many partitions
-//   snapshots    what follows from the batches           for the next owner
+//   partitions   leader epoch, claim, start offset and next offset of each partition
+//   batches      one row per run of batches, with the bytes or their location in an object
+//   objects      the state of each `log/<id>` object, which holds batches of many partitions
+//   snapshots    producer state for the next leader
 //
-// Must stay true: a partition is open once in a process, in one epoch; what was appended is answered, well or not, whatever becomes of the partition.
+// Invariants:
+// - A process has at most one open log per partition.
+// - Every append ends in `durable` or `discarded`, whatever happens to the partition.
 import { expiryNow, type Clock, type ObjectStore, type Random, type Timer } from '@moldau/runtime';
 
 import type { Database } from '../../database/database.ts';
@@ -55,18 +58,21 @@ export interface SharedLogOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly settings?: Partial<SharedLogSettings>;
-  /** How compaction works; asked whenever it matters, so that changes count at once. */
+  /** Returns the log cleaner config. Called on each use, so changes take effect immediately. */
   readonly cleaner?: () => Partial<CleanerSettings>;
   readonly logger?: LogLogger;
   /** Without it, no object is ever deleted. */
   readonly deletion?: DeletionPolicy | undefined;
   /** Turns off merging, compaction, retention and garbage collection. Default false. */
   readonly readOnly?: boolean;
-  /** PostgreSQL has forgotten what it had confirmed: the process must stop. Called once. */
+  /** Called once if PostgreSQL has lost data that it had confirmed. The process must stop. */
   readonly onFatal: (reason: LogError) => void;
 }
 
-/** The tables are there already. The database and the object store are the caller's to close, after the store. */
+/**
+ * The schema must already exist. The caller closes the database and the object store after closing the log
+ * store.
+ */
 export async function openSharedLogStore(
   options: SharedLogOptions & { readonly database: Database },
 ): Promise<ClusterLogStore> {
@@ -81,13 +87,13 @@ export async function openSharedLogStore(
   });
 }
 
-/** What the store works on, beside the objects. */
+/** The database interfaces that the store uses. */
 export interface SharedLogTables {
   readonly sequencer: SequencerTables;
   readonly upkeep: Upkeep;
   /** For health checks. Simulations have none. */
   readonly database?: Database;
-  /** See `ObjectIdParts.mayBind`. */
+  /** See `ObjectIdAllocatorDeps.mayBind`. */
   readonly mayBind?: (() => Promise<boolean>) | undefined;
   close?(): void;
 }
@@ -121,7 +127,8 @@ export class ClusterLogStore implements SharedLogStore {
     const settings = { ...DEFAULT_SHARED_LOG_SETTINGS, ...options.settings };
     const upload = async (body: readonly PartitionBatches[]): Promise<string> => {
       const id = await ids.take();
-      // The next owner then needs nothing of this object: he takes over also while the store is away.
+      // With a snapshot, the next leader need not read this object. Failover then works during an object
+      // storage outage.
       await this.#snapshots.saveAfter(() => writeObject(objects, ids, id, body));
       return id.id;
     };
@@ -194,7 +201,7 @@ export class ClusterLogStore implements SharedLogStore {
     return this.#memory.onPressure(listener);
   }
 
-  /** Group commits since the start. */
+  /** The number of group commits since startup. */
   get commits(): number {
     return this.#commit.count;
   }
@@ -237,17 +244,20 @@ export class ClusterLogStore implements SharedLogStore {
     this.#open.delete(key);
   }
 
-  /** The metadata has marked its rows: whoever sweeps takes them away, and the objects behind them. */
+  /**
+   * The metadata has already marked the partition as deleted. The garbage collector removes its rows and
+   * objects.
+   */
   remove(id: PartitionId): Promise<void> {
     return this.release(id);
   }
 
-  /** What is stored and not wanted any more is known by the metadata alone. */
+  /** Returns nothing, because the metadata tracks deleted partitions in this engine. */
   async stored(): Promise<readonly PartitionId[]> {
     return [];
   }
 
-  /** An object store has no end that it tells of. */
+  /** Object storage does not report a capacity. */
   async space(): Promise<{ readonly free: number; readonly total: number }> {
     return { free: -1, total: -1 };
   }
@@ -273,7 +283,7 @@ export class ClusterLogStore implements SharedLogStore {
     this.#commit.stop();
     this.#snapshots.stop();
     const upkeep = this.#stopMaintenance();
-    // The next owner reads what is missing from the log itself.
+    // If this fails, the next leader replays more of the log.
     if (this.#failure === undefined) await this.#snapshots.saveAll().catch(() => {});
     for (const log of this.#open.values()) log.end(new LogError('CLOSED', 'The log store is closed.'));
     await upkeep;

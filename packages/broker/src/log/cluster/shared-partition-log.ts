@@ -1,10 +1,13 @@
-// One partition of the cluster engine, in the process that leads it: the newest batches in memory, all of them in rows and objects.
+// The leader's log of one partition in the cluster engine. Committed batches are in rows and objects. The
+// newest batches are also in memory.
 //
 //        rows and objects                     memory (the tail)
-//   [row][row][row in an object][row][row] ....[ committed ][ in a commit, or waiting )
-//   startOffset                                             durableEndOffset           endOffset
+//   [row][row][row in an object][row][row] ....[ committed ][ pending or in flight )
+//   startOffset                                             durableEndOffset       endOffset
 //
-// Must stay true: `durableEndOffset` moves only in `committed`; once somebody else leads, nothing is taken and everything that was not committed is given back.
+// Invariants:
+// - Only `committed` advances `durableEndOffset`.
+// - Once fenced, the log rejects appends and discards all uncommitted batches.
 import { ObjectStoreError } from '@moldau/runtime';
 import { DatabaseError } from '../../database/database.ts';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
@@ -38,13 +41,13 @@ import type { OpenedPartition, Start } from './sequencer.ts';
 import type { SnapshotMember, Snapshots } from './snapshots.ts';
 import { findByTimestamp, findMaxTimestamp } from './time-search.ts';
 
-/** What all logs of one store share. */
+/** The components shared by all logs of a store. */
 export interface SharedLogContext extends CompactionParts {
   readonly memory: TailMemory<SharedPartitionLog>;
   readonly commit: { add(member: CommitMember): void; next(): Promise<void> };
   readonly snapshots: Pick<Snapshots, 'appended' | 'saveNow'>;
   readonly cache: ReadCache;
-  /** Why appends are refused at present: too much waits for PostgreSQL or the object store. */
+  /** Returns an error if appends must be rejected now, for example because too much data is pending. */
   refusal(): LogError | undefined;
 }
 
@@ -64,22 +67,25 @@ export class SharedPartitionLog
   untakenBytes = 0;
   waiting = false;
   uploads = 0;
-  /** What the owner before has left is looked at once. */
+  /** Starts at Infinity, so that the merger checks the previous leader's rows once. */
   unmergedRows = Infinity;
   bytesSinceRest = 0;
   startOffset: number;
   endOffset: number;
   durableEndOffset: number;
   sizeInBytes: number;
-  /** The next owner begins here to learn. */
+  /** The offset of the latest saved snapshot, where the next leader starts its replay. */
   #snapshotOffset: number;
-  /** One compaction after the other. */
+  /** Serializes compactions. */
   readonly #compactions = new Serial();
-  /** The start that is on its way: what lies before is not read any more. */
+  /**
+   * The log start offset, including an advance that is still in progress. Offsets below it are no longer
+   * read.
+   */
   #wantedStart: number;
-  /** Since the last look for what lies before. */
+  /** True if the start offset has advanced since the last `#dropLeftovers`. */
   #startMoved = false;
-  /** Set once it takes nothing any more. */
+  /** Set once the log is fenced or closed. */
   #ended: LogError | undefined;
   readonly #observer: LogObserver;
   readonly #context: SharedLogContext;
@@ -169,7 +175,7 @@ export class SharedPartitionLog
     this.end(this.#fence());
   }
 
-  /** It takes nothing any more; what was not committed is given back. */
+  /** Stops accepting appends and discards the uncommitted batches. */
   end(reason: LogError): void {
     if (this.#ended !== undefined) return;
     this.#ended = reason;
@@ -184,7 +190,7 @@ export class SharedPartitionLog
     }
   }
 
-  /** Lets go of all memory. */
+  /** Fences the log and frees its memory. */
   release(): void {
     this.end(this.#fence());
     const { held, unwritten } = this.tail.bytes();
@@ -219,7 +225,7 @@ export class SharedPartitionLog
     return this.#wantedStart;
   }
 
-  /** What lies from here on is in memory. */
+  /** The first offset in the in-memory tail. */
   get storedEnd(): number {
     const { tail } = this;
     return tail.evicted < tail.end ? tail.at(tail.evicted).baseOffset : this.durableEndOffset;
@@ -265,7 +271,7 @@ export class SharedPartitionLog
     this.#observer.startMoved(this.startOffset);
   }
 
-  /** A merge that was under way as the start moved may have left a row below it. */
+  /** A merge that overlapped a start offset change may have left a row below the start offset. */
   async #dropLeftovers(): Promise<void> {
     if (!this.#startMoved) return;
     this.#startMoved = false;
@@ -273,12 +279,13 @@ export class SharedPartitionLog
     this.sizeInBytes -= start?.freedBytes ?? 0;
   }
 
-  /** Goes on until it is known: readers must not find a gap where the log begins further on. */
+  /** Retries until the outcome is known. Otherwise consumers could find a gap after the start offset. */
   async #moveStart(offset: number): Promise<Start | undefined> {
     const { sequencer, database, snapshots, commit } = this.#context;
     for (let attempt = 1; this.#ended === undefined; attempt++) {
       try {
-        // The next owner learns from the batches behind the snapshot: without the end of a transaction that would be open for good.
+        // The next leader replays from the snapshot. If a marker after the snapshot were deleted, its
+        // transaction would stay open forever.
         if (offset > this.#snapshotOffset) await snapshots.saveNow(this, () => commit.next());
         if (!this.gone) return await sequencer.moveStart(this, offset);
       } catch (error) {
@@ -325,7 +332,8 @@ export class SharedPartitionLog
     const { cache, memory } = this.#context;
     this.aborted.compacted(from, to, markers);
     this.sizeInBytes += bytes;
-    // Readers must not be given records from memory of whose transactions they are not told any more.
+    // Drop cached copies, which may contain aborted records whose aborted-transaction entries were just
+    // removed.
     cache.forget(this);
     memory.released(this.tail.evictTo(this.tail.writtenBelow(to)), 0);
   }

@@ -1,7 +1,7 @@
-// The tables of the sequencer in memory, by the rules of the real ones: for tests and simulations. What the processes of a simulated cluster share.
+// An in-memory implementation of the sequencer's tables, shared by the processes of a simulated cluster. It
+// follows the same rules as the PostgreSQL implementation.
 //
-// Every call is carried out in one piece, at once; what delays it, loses its answer, or carries it out after the caller has given up is
-// `unreliable.ts`.
+// Every call is atomic and immediate. `Unreliable` adds delays, lost responses and late execution.
 import assert from 'node:assert/strict';
 
 import type { AbortedTransaction } from '../aborted-transaction.ts';
@@ -49,17 +49,17 @@ export interface SimulatedObject {
   sinceMs: number;
 }
 
-/** Checks that a test takes out, to see that it would notice. */
+/** Checks that a test disables, to prove that the checker detects the resulting anomalies. */
 export interface LeftOut {
-  /** Whose turn it is: nothing has happened to any partition of the writer since. */
+  /** Skip the fencing token check in commits. */
   readonly fence?: boolean;
-  /** Batches begin where the partition ends: seen when they are settled. */
+  /** Skip the check, during materialization, that batches start at the partition's end offset. */
   readonly offset?: boolean;
   readonly intent?: boolean;
 }
 
 const JOURNAL_ROWS = 20;
-/** By so much a turn moves that ends without a commit. */
+/** How far a fencing token advances when its writer is fenced. */
 const JUMP = 1_000_000;
 
 export class SimulatedSequencer implements SequencerTables {
@@ -71,13 +71,13 @@ export class SimulatedSequencer implements SequencerTables {
   readonly #leftOut: LeftOut;
   readonly now: () => number;
 
-  /** `now`: the clock that intents grow old by. */
+  /** @param now the clock that determines the age of objects */
   constructor(leftOut: LeftOut = {}, now: () => number = () => 0) {
     this.#leftOut = leftOut;
     this.now = now;
   }
 
-  /** An independent copy of all tables, as a backup or a standby has them. */
+  /** Returns an independent copy of all tables, like a backup or a standby. */
   copy(): SimulatedSequencer {
     const copy = new SimulatedSequencer(this.#leftOut, this.now);
     for (const [name, partition] of this.#byName) {
@@ -91,12 +91,12 @@ export class SimulatedSequencer implements SequencerTables {
     return copy;
   }
 
-  /** An object counts from now on. */
+  /** Marks an object as used. */
   use(object: string): void {
     this.objects.set(object, { state: 'used', sinceMs: this.now() });
   }
 
-  /** What the metadata does when somebody becomes the leader: makes the partition, or raises its epoch. */
+  /** Simulates a leader change in the metadata: creates the partition or raises its epoch. */
   lead(topicId: string, partition: number, leaderEpoch: number): void {
     const name = `${partition} ${topicId}`;
     const known = this.#byName.get(name);
@@ -123,7 +123,7 @@ export class SimulatedSequencer implements SequencerTables {
     this.#byName.set(name, made);
   }
 
-  /** What the metadata does when the topic is deleted. */
+  /** Simulates the deletion of the topic. */
   remove(topicId: string, partition: number): void {
     const known = this.#byName.get(`${partition} ${topicId}`);
     if (known === undefined) return;
@@ -135,7 +135,7 @@ export class SimulatedSequencer implements SequencerTables {
     if (writer !== undefined) this.#turns.set(writer, (this.#turns.get(writer) ?? 0) + JUMP);
   }
 
-  /** What a standby may lack that takes over: the newest commit. */
+  /** Simulates failover to a standby that lacks the latest commit. */
   forgetLast(): void {
     const last = this.entries.pop()!;
     this.#turns.set(last.writer, last.turn);

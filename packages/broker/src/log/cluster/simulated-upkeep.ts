@@ -1,4 +1,5 @@
-// The upkeep of the simulated sequencer, by the rules of the real one.
+// Storage maintenance for the simulated sequencer. It follows the same rules as the PostgreSQL
+// implementation.
 import type { StoredRow } from './sequencer.ts';
 import type { SimulatedSequencer } from './simulated-sequencer.ts';
 import {
@@ -121,6 +122,6 @@ export class SimulatedUpkeep implements Upkeep {
     );
   }
 
-  /** Numbers go on from the last one: what is forgotten stays as a deleted one. */
+  /** Log IDs are array indexes, so a dropped partition stays in the array, marked as deleted. */
   async forget(): Promise<void> {}
 }

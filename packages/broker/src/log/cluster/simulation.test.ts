@@ -1,5 +1,6 @@
-// Many simulated clusters, each from its seed: nothing that was acknowledged is lost, doubled or moved. And the proof that the checker would see it:
-// without the checks that a commit makes it does. More seeds: `SEEDS=500`, from `FIRST_SEED=1` on.
+// Checks over many seeds that no acknowledged batch is lost, duplicated or moved. Also disables each safety
+// check in turn, to prove that the checker detects the result. Set `SEEDS=500` and `FIRST_SEED` to run more
+// seeds.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
@@ -8,7 +9,7 @@ import { simulate, type SimulationOptions } from './simulation.ts';
 const FIRST_SEED = Number(process.env['FIRST_SEED'] ?? 1);
 const SEEDS = Number(process.env['SEEDS'] ?? 6);
 
-/** Tries seeds until the checker finds something of this kind. */
+/** Tries seeds until the checker reports a matching problem. */
 async function isFound(
   leftOut: NonNullable<SimulationOptions['leftOut']>,
   problem: RegExp,

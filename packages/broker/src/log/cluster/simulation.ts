@@ -1,12 +1,10 @@
-// A cluster of a few processes over one sequencer and one object store, both of which fail in every way, with partitions that change their leaders while the
-// old ones go on as if nothing had happened. And a checker of what came of it.
+// Simulates a small cluster with a faulty database and object store. Leaders change while deposed leaders
+// keep writing. All random choices derive from the seed.
 //
-//   each append has an id of its own, and is made once
-//   acknowledged  it is in the log, once, at the offset that was told
-//   refused       it is in the log once, or not at all
-//   read          whoever leads reads the same at an offset as everyone before, and after
-//
-// Everything is drawn from the seed.
+// Each append has a unique ID and is attempted once. The checker verifies that:
+// - an acknowledged append is in the log exactly once, at the acknowledged offset;
+// - a rejected append is in the log at most once;
+// - all reads of an offset return the same batch.
 import { writeBatchHeader } from '@moldau/protocol/records/batch-header.ts';
 import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
@@ -29,7 +27,7 @@ const CONFIG = { ...TEST_CONFIG, retentionMs: RETENTION_MS };
 
 export interface SimulationOptions {
   readonly seed: number;
-  /** Simulated time with faults. */
+  /** How long to inject faults, in simulated ms. */
   readonly ms?: number;
   readonly leftOut?: LeftOut & RemovedClockAndReadGuards;
 }
@@ -43,7 +41,7 @@ export interface Append {
   acknowledged: boolean;
 }
 
-/** A partition as one process leads it, or believes so. */
+/** One process's leadership of a partition, which may be stale. */
 export class Lead implements LogObserver {
   readonly partition: number;
   readonly epoch: number;
@@ -111,14 +109,14 @@ class Simulation {
   readonly #random: SeededRandom;
   readonly #ms: number;
   readonly #clocksAndReads: ClockAndReadFaults;
-  /** By process. */
+  /** Indexed by process. */
   readonly #clocks: Clock[] = [];
   readonly #processes: ClusterProcess[] = [];
-  /** By process, then by partition. */
+  /** Indexed by process, then by partition. */
   readonly #leads: (Lead | undefined)[][] = [];
   readonly #epochs: number[] = [];
   readonly #appends: Append[] = [];
-  /** By partition and offset: the id that somebody has read there. */
+  /** The append ID that was read at each `partition@offset`. */
   readonly #seen = new Map<string, number>();
   readonly #problems: string[] = [];
   #changes = 0;
@@ -205,7 +203,7 @@ class Simulation {
     objects.faults.clear();
     this.#clocksAndReads.end(objects);
     for (const { database } of this.#processes) database.goOn();
-    // What is late arrives.
+    // Let delayed operations complete.
     await scheduler.runFor(120_000);
     for (let partition = 0; partition < PARTITIONS; partition++) await this.#check(partition);
     this.#checkObjects();
@@ -221,7 +219,9 @@ class Simulation {
     };
   }
 
-  /** The metadata names another leader; that process opens the partition some time later, the one before hears of it some time later still. */
+  /**
+   * Elects a new leader, which opens the partition after a random delay. The previous leader is not notified.
+   */
   #lead(partition: number, process: number): void {
     const epoch = (this.#epochs[partition] ?? -1) + 1;
     this.#epochs[partition] = epoch;
@@ -244,7 +244,7 @@ class Simulation {
     });
   }
 
-  /** Every process that believes to lead takes what comes. */
+  /** Appends in every process that believes it is the leader. */
   #produce(): void {
     this.#repeat(30, () => {
       const leads = this.#leads.flatMap((partitions, process) =>
@@ -279,7 +279,7 @@ class Simulation {
     });
   }
 
-  /** Reads the end of every partition, whoever leads. */
+  /** Reads the end of every partition as a follower. */
   #follow(followed: Followers): void {
     let logs: FollowedPartitionLog[] = [];
     let isLooking = false;
@@ -304,7 +304,7 @@ class Simulation {
     });
   }
 
-  /** What fails as it may is read another time. */
+  /** Records an error as a problem unless the injected faults explain it. */
   readonly #noteUnlessKnown = (error: unknown): void => {
     if (!(error instanceof LogError) || error.code === 'CORRUPT') this.#problems.push(String(error));
   };
@@ -362,7 +362,7 @@ class Simulation {
     }
   }
 
-  /** What is in the store is named by a row, or still known to be swept. */
+  /** Checks that the database tracks every object in the bucket. */
   #checkObjects(): void {
     const { sequencer, objects } = this.#world;
     for (const key of objects.objects.keys())
@@ -373,7 +373,7 @@ class Simulation {
     this.#world.scheduler.clock.setTimer(this.#random.integer(maxMs), work);
   }
 
-  /** About every so many milliseconds, until it is over. */
+  /** Runs `work` every `everyMs` on average until the fault phase ends. */
   #repeat(everyMs: number, work: () => void): void {
     this.#later(2 * everyMs, () => {
       if (this.#over) return;

@@ -1,9 +1,12 @@
-// What the owner of a partition knows from its batches (idempotent producers, epochs) is kept in PostgreSQL now and then, so that the next owner reads seconds
-// of log, not hours.
+// Periodically saves each partition's producer state and leader epochs in PostgreSQL, so that the next leader
+// replays seconds of log rather than hours.
 //
-//   append --> changed --a second or more, many bytes or a while--> taken at the log's end --its batches count--> saved, many in one statement
+// A snapshot is taken at the log end offset once enough bytes or time have accumulated. One statement saves
+// the snapshots of many partitions.
 //
-// Must stay true: a snapshot is saved only once everything below its offset counts; it costs no more bytes than the batches that it spares.
+// Invariants:
+// - A snapshot is saved only after all batches below its offset are committed.
+// - A periodic snapshot is taken only if the new batches are at least as large as the previous snapshot.
 import type { Clock, Timer } from '@moldau/runtime';
 
 import type { LeaderEpochs } from '../leader-epochs.ts';
@@ -21,7 +24,7 @@ export interface SnapshotMember {
   readonly aborted: AbortedTransactions;
   readonly gone: boolean;
   takeSnapshot(): Uint8Array | undefined;
-  /** The next owner needs nothing below `offset`. */
+  /** Called when the snapshot at `offset` has been saved. */
   snapshotSaved(offset: number): void;
 }
 
@@ -41,14 +44,14 @@ export interface SnapshotParts {
 }
 
 const LOOK_EVERY_MS = 1000;
-/** One statement takes so many, or so many bytes of them. */
+/** Limits on the number and total size of the snapshots in one statement. */
 const MAX_AT_ONCE = 1000;
 const MAX_BYTES_AT_ONCE = 8 * 1024 * 1024;
 
 export class Snapshots {
   readonly #parts: SnapshotParts;
   readonly #changed = new Map<SnapshotMember, Changes>();
-  /** How large the last one was. */
+  /** The size of each partition's last snapshot. */
   readonly #sizes = new WeakMap<SnapshotMember, number>();
   #taken: Taken[] = [];
   #timer: Timer | undefined;
@@ -58,7 +61,7 @@ export class Snapshots {
     this.#parts = parts;
   }
 
-  /** `bytes` were appended, or replayed: the next owner would read them. */
+  /** Records `bytes` of appended or replayed batches that no snapshot covers yet. */
   appended(member: SnapshotMember, bytes: number): void {
     const changes = this.#changed.get(member);
     if (changes === undefined) this.#changed.set(member, { bytes, sinceMs: this.#parts.clock.monotonic() });
@@ -66,21 +69,25 @@ export class Snapshots {
     this.#lookLater();
   }
 
-  /** Takes nothing more by itself. */
+  /** Stops taking periodic snapshots. */
   stop(): void {
     this.#stopped = true;
     this.#timer?.cancel();
   }
 
-  /** Saves everything that has changed. @throws DatabaseError (rejects) */
+  /**
+   * Saves a snapshot of every changed partition.
+   * @throws DatabaseError
+   */
   async saveAll(): Promise<void> {
     for (const member of this.#changed.keys()) this.#take(member);
     while (await this.#save());
   }
 
   /**
-   * Takes one of everything that has changed, and saves them when `work` is done, by when their batches count as a rule.
-   * @throws DatabaseError (rejects), what `work` throws
+   * Takes snapshots of the changed partitions, runs `work`, then saves them. Their batches are usually
+   * committed by then.
+   * @throws DatabaseError, or the error from `work`
    */
   async saveAfter(work: () => Promise<void>): Promise<void> {
     for (const [member, { bytes }] of this.#changed)
@@ -89,7 +96,11 @@ export class Snapshots {
     while (!this.#stopped && (await this.#save()));
   }
 
-  /** Saves one of the log's end as it is now. @param committed resolves when more may count @throws DatabaseError (rejects) */
+  /**
+   * Takes and saves a snapshot at the current log end offset.
+   * @param committed resolves after the next group commit
+   * @throws DatabaseError
+   */
   async saveNow(member: SnapshotMember, committed: () => Promise<void>): Promise<void> {
     const taken = this.#snapshotOf(member);
     while (!member.gone && member.durableEndOffset < taken.offset) await committed();
@@ -107,7 +118,7 @@ export class Snapshots {
     const { clock, settings } = this.#parts;
     const now = clock.monotonic();
     for (const [member, { bytes, sinceMs }] of this.#changed) {
-      // Only what lies below a snapshot is compacted.
+      // Only offsets below a snapshot can be compacted.
       const lagMs = member.config.compacts ? member.config.maxCompactionLagMs : Infinity;
       const isMuch =
         bytes >= settings.snapshotBytes || now - sinceMs >= Math.min(settings.snapshotIntervalMs, lagMs);
@@ -117,7 +128,7 @@ export class Snapshots {
     try {
       while (await this.#save());
     } catch {
-      // Whoever commits tells that PostgreSQL is away; these are saved when it is back.
+      // The group commit logs the outage. The snapshots are saved once PostgreSQL is available again.
     }
     this.#timer = undefined;
     if (this.#changed.size > 0 || this.#taken.length > 0) this.#lookLater();
@@ -125,7 +136,7 @@ export class Snapshots {
 
   #take(member: SnapshotMember): void {
     this.#changed.delete(member);
-    // Whoever derived the state has forgotten it.
+    // The observer of an inactive log has already dropped its state.
     if (!member.gone) this.#taken.push(this.#snapshotOf(member));
   }
 
@@ -136,7 +147,7 @@ export class Snapshots {
     return { member, number, offset, content, epochs: epochs.entries };
   }
 
-  /** Saves some of those that count by now; false when there is none. */
+  /** Saves one batch of the snapshots whose offsets are committed. Returns false if there are none. */
   async #save(): Promise<boolean> {
     const saved = new Map<number, Taken>();
     const left: Taken[] = [];

@@ -1,4 +1,4 @@
-// Statements over the journal take time in proportion to it, also when PostgreSQL has last seen it empty.
+// Journal statements must take linear time, even if PostgreSQL's statistics say that the journal is empty.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';

@@ -1,20 +1,28 @@
-// The statements of the PostgreSQL sequencer. Each is prepared once a connection, whatever the number of partitions: arrays carry them.
+// The SQL statements of the PostgreSQL sequencer. Parameters are arrays, so one prepared statement serves any
+// number of partitions. The `turn` column holds a writer's fencing token.
 //
-// Must stay true: the journal is joined with no list, nor one long list with another. It is empty one moment and has thousands of rows the next: PostgreSQL, which
-// plans for what it saw last, would compare each with each. `(x in (select ...)) is true` is looked up in a hash table whatever it expects.
+// Invariants: no statement joins the journal with a list, or two long lists with each other. The journal can
+// grow from zero to thousands of rows in a moment, and with stale statistics the planner would choose a
+// quadratic nested loop. `(x in (select ...)) is true` always uses a hash table.
 import type { Statement } from '../../database/database.ts';
 import { ENDED_TURN } from '../../database/journal-schema.ts';
 
-/** A connection may be dead without a word. Whoever commits waits no longer than this before he asks on another one what became of it. */
+/**
+ * A connection can die silently. After this timeout, the writer resolves the commit's outcome on another
+ * connection.
+ */
 const COMMIT_LIMIT_MS = 5_000;
 
-/** The partitions that are asked for by $2 topic ids, $3 partitions, $4 leader epochs. */
+/** Selects the requested partitions: $2 topic IDs, $3 partition indexes, $4 leader epochs. */
 const ASKED = `
       from unnest($2::text[], $3::int[], $4::int[]) as asked (topic_id, partition, leader_epoch)
       join partitions p using (topic_id, partition, leader_epoch)
       where not p.deleted`;
 
-/** $1 the writer, then ASKED. A partition that another process is given meanwhile is not taken from that one: `log_open` does not find it. */
+/**
+ * $1 writer, $2 to $4 as in REQUESTED_PARTITIONS. A partition that is concurrently assigned to another writer
+ * is left to that writer, and OPEN does not return it.
+ */
 export const TAKE: Statement = {
   name: 'log_take',
   text: `
@@ -37,7 +45,7 @@ export const TAKE: Statement = {
     select exists (select from found where writer is not null) as owned`,
 };
 
-/** $1 the writer, then ASKED. */
+/** $1 writer, $2 to $4 as in REQUESTED_PARTITIONS. */
 export const OPEN: Statement = {
   name: 'log_open',
   text: `
@@ -54,7 +62,7 @@ export const OPEN: Statement = {
     from claimed left join snapshots s on s.partition_id = claimed.id`,
 };
 
-/** $1 topic ids, $2 partitions. */
+/** $1 topic IDs, $2 partition indexes. */
 export const LOOK: Statement = {
   name: 'log_look',
   text: `
@@ -66,7 +74,10 @@ export const LOOK: Statement = {
     where not p.deleted`,
 };
 
-/** $1 numbers; $2 writers and $3 the turns of theirs that were seen. Where the rows of each partition end, and what its writer has committed since. */
+/**
+ * Returns each partition's materialized range and its writer's new commits. $1 log IDs, $2 writers, $3 the
+ * last fencing token seen for each writer.
+ */
 export const FOLLOW: Statement = {
   name: 'log_follow',
   text: `
@@ -80,7 +91,7 @@ export const FOLLOW: Statement = {
     cross join lateral (select * from journal where writer = f.writer and turn > coalesce(seen.turn, -1) order by turn) as j`,
 };
 
-/** Of each piece: $1 the writer, $2 the turn, $3 where it begins, $4 its length. */
+/** Per range: $1 writer, $2 fencing token, $3 position, $4 length. */
 export const NOTED: Statement = {
   name: 'log_noted',
   text: `
@@ -90,19 +101,19 @@ export const NOTED: Statement = {
     order by piece.number`,
 };
 
-/** It writes something, and changes nothing: its answer comes when the standby has all that was committed before. */
+/** A write that changes no table. It returns only after the synchronous standby has all earlier commits. */
 export const CONFIRM: Statement = {
   name: 'log_confirm',
   text: `select pg_logical_emit_message(true, 'moldau', '')`,
 };
 
-/** $1 the number, $2 the leader epoch. */
+/** $1 log ID, $2 leader epoch. */
 export const IS_LED: Statement = {
   name: 'log_is_led',
   text: `select exists (select from partitions where id = $1::int and leader_epoch = $2::int and not deleted) as led`,
 };
 
-/** $1 the writer. Whoever still commits holds its row, so that this waits for the end of it. */
+/** $1 writer. An in-flight commit locks the writer's row, so this statement waits for it. */
 export const END_TURN: Statement = {
   name: 'log_end_turn',
   limitMs: COMMIT_LIMIT_MS,
@@ -113,7 +124,7 @@ export const END_TURN: Statement = {
     update writers set turn = ${ENDED_TURN} where id = $1::uuid`,
 };
 
-/** $1 the writer, $2 numbers, $3 leader epochs. */
+/** $1 writer, $2 log IDs, $3 leader epochs. */
 export const CLAIM: Statement = {
   name: 'log_claim',
   text: `
@@ -134,13 +145,13 @@ export const CLAIM: Statement = {
     where w.id = $1::uuid`,
 };
 
-/** $1 ids. */
+/** $1 object IDs. */
 export const RESERVE: Statement = {
   name: 'log_reserve',
   text: `insert into objects (id) select unnest($1::uuid[]) on conflict do nothing`,
 };
 
-/** $1 the writer, $2 its turn, $3 all objects, $4 the rows as journal.ts writes them, $5 the bytes that are in no object. */
+/** $1 writer, $2 fencing token, $3 object IDs, $4 encoded journal entries, $5 inline bytes. */
 export const COMMIT: Statement = {
   name: 'log_commit',
   limitMs: COMMIT_LIMIT_MS,
@@ -166,7 +177,10 @@ export const JOURNAL_ENDS: Statement = {
   text: `select writer, max(turn) as turn from journal group by writer`,
 };
 
-/** $1 a writer, $2 its last turn that is wanted; $3 until so many bytes are reached, where each row counts a KB more: settling takes time for each. */
+/**
+ * $1 writer, $2 last fencing token to return, $3 size limit. Each entry is charged an extra 1 KB for the time
+ * needed to materialize it.
+ */
 export const JOURNAL: Statement = {
   name: 'log_journal',
   text: `
@@ -185,9 +199,11 @@ const SETTLED =
   'writer = $1::uuid and turn between ($2::bigint[])[1] and ($2::bigint[])[cardinality($2::bigint[])]';
 
 /**
- * $1 the writer and $2 its turns that are settled, in order. Of the partitions: $3 numbers, $4 and $5 where their new rows begin and end, $6 how many offsets and $7 how many
- * bytes these have. Of the rows: $8 numbers, $9 base and $10 next offsets, $11 timestamps, $12 objects, $13 positions, $14 lengths. $15 the bytes that are in
- * no object. $16 the parts of each row, in hex. $17 the object that was written for them, or none.
+ * - $1 writer, $2 the fencing tokens of the entries to materialize, in order.
+ * - Per partition: $3 log ID, $4 base offset, $5 next offset, $6 offset count, $7 size.
+ * - Per row: $8 log ID, $9 base offset, $10 next offset, $11 max timestamp, $12 object, $13 position, $14
+ *   length, $16 part index in hex.
+ * - $15 inline bytes, $17 the new object, if any.
  */
 export const SETTLE: Statement = {
   name: 'log_settle',
@@ -231,12 +247,15 @@ export const SETTLE: Statement = {
     select outcome from outcome`,
 };
 
-/** Rows of partition $1 from the one that holds offset $2 on. All rows lie one behind the other, so that the index leads to the first. */
+/**
+ * Selects the rows of log $1, starting with the row that contains offset $2. Rows are contiguous, so an index
+ * lookup finds the first one.
+ */
 const FROM_OFFSET = `
         partition_id = $1::int and next_offset > $2::bigint and base_offset >= coalesce(
           (select max(base_offset) from batches where partition_id = $1::int and base_offset <= $2::bigint), 0)`;
 
-/** $1 the partition, $2 from which offset, $3 so many rows at most, $4 until so many bytes are reached. */
+/** $1 log ID, $2 offset, $3 row limit, $4 size limit. */
 export const ROWS: Statement = {
   name: 'log_rows',
   text: `
@@ -256,8 +275,13 @@ export const ROWS: Statement = {
 };
 
 /**
- * $1 partitions, $2 offsets, $3 epochs, $4 and $5 where the contents lie in $6 (no length: there is none). Of the aborted transactions: $7 partitions, $8 markers,
- * $9 first offsets, $10 producers, $11 last stable offsets. Those below the snapshot that is there were saved with it, and compaction may have taken them away since.
+ * - Per snapshot: $1 log ID, $2 offset, $3 epochs, $4 and $5 position and length of its content in $6 (null
+ *   length if none).
+ * - Per aborted transaction: $7 log ID, $8 marker offset, $9 first offset, $10 producer ID, $11 last stable
+ *   offset.
+ *
+ * Aborted transactions below the existing snapshot are skipped. They were saved with it, and compaction may
+ * have removed them since.
  */
 export const SAVE_SNAPSHOTS: Statement = {
   name: 'log_snapshots',
@@ -277,7 +301,7 @@ export const SAVE_SNAPSHOTS: Statement = {
       where excluded.next_offset > s.next_offset`,
 };
 
-/** $1 the partition, $2 markers from here on, $3 to before here, $4 where the reader ends. */
+/** $1 log ID, [$2, $3) range of marker offsets, $4 end offset of the read. */
 export const ABORTED: Statement = {
   name: 'log_aborted',
   text: `
@@ -291,7 +315,7 @@ export const ABORTED: Statement = {
 
 const SPAN = 'base_offset, next_offset, max_timestamp, length, level';
 
-/** $1 the partition, $2 from which offset, $3 so many at most. */
+/** $1 log ID, $2 offset, $3 row limit. */
 export const SPANS: Statement = {
   name: 'log_spans',
   text: `
@@ -301,7 +325,7 @@ export const SPANS: Statement = {
     limit $3::int`,
 };
 
-/** $1 the partition, $2 from which offset, $3 the timestamp. */
+/** $1 log ID, $2 offset, $3 timestamp. */
 export const FIND_TIME: Statement = {
   name: 'log_find_time',
   text: `
@@ -311,7 +335,7 @@ export const FIND_TIME: Statement = {
     limit 1`,
 };
 
-/** $1 the partition, $2 from which offset. */
+/** $1 log ID, $2 offset. */
 export const FIND_LARGEST_TIME: Statement = {
   name: 'log_find_largest_time',
   text: `
@@ -322,8 +346,9 @@ export const FIND_LARGEST_TIME: Statement = {
 };
 
 /**
- * $1 the partition, $2 the leader epoch, $3 the new start. Also where it began there before: the rows may have been left. Aborted transactions go one move later:
- * whoever has just read their records is still to be told of them.
+ * $1 log ID, $2 leader epoch, $3 new start offset. Deletes leftover rows even if the start offset is
+ * unchanged. Aborted transactions are deleted one call later, because a fetch that has just read their
+ * records still needs them.
  */
 export const MOVE_START: Statement = {
   name: 'log_move_start',

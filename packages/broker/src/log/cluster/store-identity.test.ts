@@ -24,7 +24,7 @@ describe('the object store of a cluster', { skip: place.missing }, () => {
       await used.put('cluster/another', [Buffer.from('marker')]);
       await assert.rejects(checkStoreIdentity(database, used), /belongs to another cluster/);
       assert.equal(await hasStore(database), false);
-      // All at once, as processes may start.
+      // Several processes may start concurrently.
       await Promise.all([1, 2, 3].map(() => checkStoreIdentity(database, own)));
       assert.equal(own.objects.size, 1);
       await checkStoreIdentity(database, own);

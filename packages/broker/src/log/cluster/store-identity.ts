@@ -1,10 +1,10 @@
-// Ties a database to the bucket prefix that holds its records. A broker started with another prefix would not
-// find what the others wrote. A new database on a used prefix would come up as an empty cluster.
+// Binds a database to the bucket prefix that holds its records. A broker started with another prefix would
+// not find the cluster's records. A new database on a used prefix would start as an empty cluster.
 //
-//   PostgreSQL: store.id  <-- the same -->  object cluster/<id>
+//   PostgreSQL: store.id  <-- must match -->  object cluster/<id>
 //
-// The first broker of a cluster creates both. Copies of the database have the same id; ownership/ tells them
-// apart.
+// The first broker of a cluster creates both. Copies of the database have the same ID, so `BucketOwnership`
+// distinguishes them.
 import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
 import type { Queries, Statement } from '../../database/database.ts';
 import { objectKey } from './object-ids.ts';
@@ -24,13 +24,19 @@ const SOME_OBJECTS: Statement = {
   text: `select id from objects where state = 'used' order by since desc limit 3`,
 };
 
-/** Undefined if the cluster has never used a bucket. @throws DatabaseError (rejects) */
+/**
+ * Returns undefined if the cluster has never used a bucket.
+ * @throws DatabaseError
+ */
 export async function storeIdOf(database: Queries): Promise<string | undefined> {
   const [row] = await database.query<{ id: string }>(STORE_ID, []);
   return row?.id;
 }
 
-/** Whether the cluster has a bucket already. @throws DatabaseError (rejects) */
+/**
+ * Returns true if the cluster is already registered in a bucket.
+ * @throws DatabaseError
+ */
 export async function hasStore(database: Queries): Promise<boolean> {
   return (await storeIdOf(database)) !== undefined;
 }
@@ -55,12 +61,18 @@ export async function checkStoreIdentity(database: Queries, objects: ObjectStore
   );
 }
 
-/** Whether the prefix has the marker of this cluster. @throws ObjectStoreError (rejects) */
+/**
+ * Returns true if the prefix contains this cluster's marker.
+ * @throws ObjectStoreError
+ */
 export function hasMarker(objects: ObjectStore, storeId: string): Promise<boolean> {
   return exists(objects, MARKERS + storeId);
 }
 
-/** Store ids of other clusters in the prefix. Earlier versions allowed that. @throws ObjectStoreError (rejects) */
+/**
+ * Returns the store IDs of other clusters in the prefix. Earlier versions allowed clusters to share a prefix.
+ * @throws ObjectStoreError
+ */
 export async function otherClusters(objects: ObjectStore, storeId: string): Promise<string[]> {
   const markers = await objects.list(MARKERS);
   return markers.map(({ key }) => key.slice(MARKERS.length)).filter((id) => id !== storeId);

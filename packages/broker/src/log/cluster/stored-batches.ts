@@ -1,7 +1,7 @@
 // Reads batches that are no longer in memory from rows and objects, and verifies each of them.
 //
 //   rows      [inline][inline][ in object a ][ in object b ..................... ]
-//   a piece    ^------ one read, from several objects concurrently -----^ rest: the next piece starts here
+//   a chunk    ^------ one read, from several objects concurrently -----^ rest: the next chunk starts here
 //
 // Invariants: only verified batches are returned. The checksum of a batch is bound to its object and
 // partition (bound-checksum.ts), and its offsets must follow from the row and the previous batch. Bytes that
@@ -27,21 +27,23 @@ import { partOf } from './row-parts.ts';
 import { DEFAULT_SHARED_LOG_SETTINGS, type SharedLogSettings } from './settings.ts';
 import type { RowPlace, Sequencer, Span, StoredRow } from './sequencer.ts';
 
-/** So many rows are asked for at a time. */
+/** The maximum number of rows per query. */
 const MAX_ROWS = 1000;
-/** So many are read together; no more than a quarter of the blocks of objects that are held: the next partition has its batches in the same ones. */
+/**
+ * The maximum number of rows read concurrently. A read also uses at most a quarter of the block cache,
+ * because the next partition needs the same blocks.
+ */
 const MAX_PARTS = 32;
 
 export interface StoredPiece extends Batches {
-  /** All that the log has from this offset ... */
+  /** The chunk holds all batches of the log in [fromOffset, toOffset). */
   readonly fromOffset: number;
-  /** ... to before this one. */
   readonly toOffset: number;
-  /** Where the row of the last batch goes on. */
+  /** Where to continue, if the last row was only partly read. */
   readonly rest: Reading | undefined;
 }
 
-/** A row from the batch at `position` of its bytes on, which begins at `offset`. */
+/** A position within a row: the byte position and base offset of the next batch. */
 interface Reading {
   readonly row: StoredRow;
   readonly position: number;
@@ -74,8 +76,10 @@ export class StoredBatches {
   }
 
   /**
-   * The piece that holds `offset`, or what comes behind it, held for the caller; undefined when nothing is stored there. `before`: the piece that ends at `offset`, if it is known.
-   * @throws LogError CORRUPT, IO
+   * Reads the chunk at or after `offset`, or returns undefined if nothing is stored there. The caller owns a
+   * reference to its buffer.
+   * @param previous the chunk that ends at `offset`, if known
+   * @throws LogError `CORRUPT` or `IO`
    */
   async read(partition: number, offset: number, before?: StoredPiece): Promise<StoredPiece | undefined> {
     const { firstReadBytes, readAheadBytes, readAttempts } = this.#parts.settings;
@@ -95,7 +99,7 @@ export class StoredBatches {
     }
   }
 
-  /** What is left of a row, and as many behind it as are wanted. */
+  /** Returns the rest of the current row, plus enough following rows to reach `wanted` bytes. */
   async #partsFrom(
     partition: number,
     offset: number,
@@ -107,7 +111,7 @@ export class StoredBatches {
     if (left >= wanted) return [rest];
     const { nextOffset } = rest.row;
     const next = await this.#find(partition, nextOffset, wanted - left);
-    // A merge may have put one row in place of this one and the next.
+    // A merge may have combined this row with the next.
     return next[0]?.row.baseOffset === nextOffset ? [rest, ...next] : [rest];
   }
 
@@ -127,7 +131,7 @@ export class StoredBatches {
     });
   }
 
-  /** Reads on until there is a batch that holds `offset` or lies behind it. */
+  /** Keeps reading until it finds a batch at or after `offset`. */
   async #readPiece(
     partition: number,
     parts: readonly Reading[],
@@ -141,9 +145,9 @@ export class StoredBatches {
       if (piece.starts.length > 0) return piece;
       piece.memory?.release();
       const { rest } = piece;
-      // Nothing was whole: a batch is larger than what was read.
+      // No complete batch was read, so the next batch is larger than the read size.
       if (rest !== undefined && rest.row === left[0]!.row && rest.position === left[0]!.position) wanted *= 2;
-      // Compaction may have left nothing of the last offsets of a row.
+      // Compaction may have removed the last offsets of a row.
       left = rest === undefined ? await this.#find(partition, piece.toOffset, wanted) : [rest];
     }
     return undefined;
@@ -205,7 +209,7 @@ export class StoredBatches {
 }
 
 interface ReadPart extends Reading {
-  /** Where its bytes lie among all, and how many they are. */
+  /** The position of this range in the chunk's buffer. */
   readonly at: number;
   readonly size: number;
 }
@@ -216,7 +220,7 @@ interface ReadParts {
   readonly memory: MemoryPiece | undefined;
 }
 
-/** Walks over what was read; batches that end below `offset` are left out. */
+/** Verifies the bytes and builds a chunk. Batches that end below `offset` are omitted. */
 function pieceOf(partition: number, { parts, bytes, memory }: ReadParts, offset: number): StoredPiece {
   const [first] = parts;
   const starts: number[] = [];
@@ -239,7 +243,7 @@ function pieceOf(partition: number, { parts, bytes, memory }: ReadParts, offset:
     }
     const reached = position + at - partAt;
     if (reached < row.length) {
-      // Only the last one was not read to its end.
+      // Only the last row can be partly read.
       rest = { row, position: reached, offset: next };
       break;
     }
@@ -303,7 +307,7 @@ export function checkedRow(partition: number, row: Span & RowPlace, bytes: Uint8
   let next = row.baseOffset;
   for (let at = 0; at < row.length;) {
     const size = sizeOfBatch(bytes, at, row.length, next, row, at, seed);
-    // The end is the end of the row.
+    // The whole row is available, so an incomplete batch is corrupt.
     if (size === undefined) throw damaged(row, at, 'there is no batch');
     starts.push(at);
     next = batchLastOffset(bytes, at) + 1;
@@ -312,7 +316,10 @@ export function checkedRow(partition: number, row: Span & RowPlace, bytes: Uint8
   return starts;
 }
 
-/** Undefined when the batch goes on behind `end`. @throws LogError CORRUPT */
+/**
+ * Verifies one batch and returns its size, or undefined if the batch extends past `end`.
+ * @throws LogError `CORRUPT`
+ */
 function sizeOfBatch(
   bytes: Uint8Array,
   at: number,

@@ -18,7 +18,7 @@ const OTHER_KEYS = ['cluster/a', CONFIG_KEY_OBJECT, 'owner/a/1', 'probe/1-a/heal
 
 it('keeps objects for the grace period when the database clock jumps, and deletes only record objects', async () => {
   const random = new SeededRandom(1);
-  // The broker learns of a jump at its next poll, after PostgreSQL's queries have begun to see it.
+  // PostgreSQL's queries see a clock jump before the broker does, at its next poll.
   const time = { elapsedMs: 0, jumpMs: 0, knownJumpMs: 0 };
   const clock: Clock = {
     now: () => time.elapsedMs + time.knownJumpMs,

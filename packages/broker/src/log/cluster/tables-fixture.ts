@@ -1,4 +1,4 @@
-// For tests of the sequencer and its upkeep: both kinds of them, and groups to commit.
+// Test helpers that run sequencer and maintenance tests against both PostgreSQL and the simulation.
 import assert from 'node:assert/strict';
 import { after, describe } from 'node:test';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
@@ -19,10 +19,10 @@ import { SimulatedUpkeep } from './simulated-upkeep.ts';
 import { TurnSequencer } from './turn-sequencer.ts';
 import type { Upkeep } from './upkeep.ts';
 
-/** A sequencer, its upkeep, and the metadata beside them. */
+/** A sequencer, its maintenance interface, and stand-ins for metadata changes. */
 export interface TablesWorld {
   readonly sequencer: TurnSequencer;
-  /** What it is kept in: another process has a sequencer of its own over that. */
+  /** The underlying tables. Create another sequencer on them to simulate a second process. */
   readonly tables: SequencerTables;
   readonly upkeep: Upkeep;
   lead(partition: number, leaderEpoch: number): Promise<void>;
@@ -43,7 +43,7 @@ export async function opened(
   return found;
 }
 
-/** Commits each text by itself, so that each is a row. */
+/** Commits and materializes each text separately, so that each becomes one row. */
 export async function fillRows(
   { sequencer }: TablesWorld,
   to: OpenedPartition,
@@ -68,7 +68,7 @@ export interface Added {
   readonly object?: string;
 }
 
-/** Each text is a row of so many offsets as it has letters. */
+/** Builds a commit group. Each text becomes a row with one offset per character. */
 export function group(...added: readonly Added[]): CommitGroup {
   const rows: CommitRow[] = [];
   const inline: Uint8Array[] = [];
@@ -94,7 +94,9 @@ export function group(...added: readonly Added[]): CommitGroup {
   return { heads, rows, inline, objects: [...new Set(rows.flatMap(({ object }) => object ?? []))] };
 }
 
-/** Has the rules tested on the simulated tables and on the real ones. `begin` gives empty ones. */
+/**
+ * Defines the test suite once for the simulated tables and once for PostgreSQL. `setUp` returns empty tables.
+ */
 export async function onBothKinds(
   name: string,
   rules: (begin: () => Promise<TablesWorld>) => void,

@@ -1,4 +1,4 @@
-// Batches by timestamp: rows know the largest one that they have, and headers tell the rest.
+// Timestamp lookups. A query finds the row by its max timestamp, then the batch headers identify the batch.
 import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
 
 import { recordsMaxTimestamp } from '../batch-check.ts';
@@ -17,7 +17,10 @@ export interface SearchedLog {
   readonly durableEndOffset: number;
 }
 
-/** The first batch from the log's start on that has a record of `timestamp` or later. @throws LogError, DatabaseError (rejects) */
+/**
+ * Returns the first batch at or after `fromOffset` that has a record with at least this timestamp.
+ * @throws LogError or DatabaseError
+ */
 export async function findByTimestamp(
   { sequencer, stored }: TimeSearchParts,
   log: SearchedLog,
@@ -40,7 +43,10 @@ export async function findByTimestamp(
   return undefined;
 }
 
-/** The first batch that has the largest timestamp of all. @throws LogError, DatabaseError (rejects) */
+/**
+ * Returns the first batch with the largest timestamp.
+ * @throws LogError or DatabaseError
+ */
 export async function findMaxTimestamp(
   { sequencer, stored }: TimeSearchParts,
   log: SearchedLog,
@@ -52,7 +58,8 @@ export async function findMaxTimestamp(
   const from = Math.max(start, row.baseOffset);
   const found = await findInRow(stored, log.number, from, row.nextOffset, row.maxTimestamp);
   if (found !== undefined) return found;
-  // It lay in front of the start: the largest is in what is left of that row, or in a later one.
+  // The row's max timestamp belongs to a batch before the start offset. Search the rest of the row and the
+  // later rows.
   let largest = (await sequencer.findLargestTime(log.number, row.nextOffset))?.maxTimestamp ?? -1;
   for await (const { bytes, starts } of piecesOf(stored, log.number, from, row.nextOffset))
     for (const at of starts) largest = Math.max(largest, recordsMaxTimestamp(bytes, at));

@@ -1,17 +1,21 @@
-// The sequencer as one process has it. A commit of a thousand partitions costs PostgreSQL hardly more than one of ten: it checks whose turn it is, not each
-// partition, since the process knows what it has as of its turn.
+// One process's sequencer. It caches the epoch, claim and end offset of the partitions that it holds, and
+// checks commits against that cache. PostgreSQL checks only the writer's fencing token, so committing 1,000
+// partitions costs little more than committing 10.
 //
-//   open, claim --> held: epoch, claim, end of each partition, as of a turn
-//                     |
-//   commit ----- all as it was told? ---no---> refused
-//                     | yes
-//                     +---> journal, if it is still that turn ---> the next turn
-//                                |                  \--not, or no answer--> nothing is known: all is refused until `claim` has asked
-//                                \--settled now and then, and before anybody reads what only the journal has
+//   commit -> matches the cache? -- no --> rejected
+//                 | yes
+//                 v
+//             token is current? -- yes --> written to the journal, token + 1
+//                 | no, or no response
+//                 v
+//             all commits are rejected until `claim` refreshes the cache
 //
-// Must stay true:
-//   - whoever changes a partition that this process has ends its turn in the same transaction: so what is held is true as long as commits succeed;
-//   - an answer that is older than the last claim tells nothing of what is held.
+// The journal is materialized periodically, and before a read that needs its entries.
+//
+// Invariants:
+// - Any change to a partition that this process holds advances its fencing token in the same transaction. The
+//   cache is therefore valid as long as commits succeed.
+// - A response older than the last claim is never cached.
 import { DatabaseError } from '../../database/database.ts';
 import type { AbortedTransaction } from '../aborted-transaction.ts';
 import { FollowedJournal } from './followed-journal.ts';
@@ -39,7 +43,7 @@ import { Settler, type SettlerOptions } from './settler.ts';
 
 interface Held extends HeldPartition {
   nextOffset: number;
-  /** When PostgreSQL said so. */
+  /** The fencing token at the time PostgreSQL returned this state. */
   readonly turn: number;
 }
 
@@ -47,14 +51,14 @@ export class TurnSequencer implements Sequencer {
   readonly #tables: SequencerTables;
   readonly #writer: string;
   readonly #held = new Map<number, Held>();
-  /** Undefined: not known. */
+  /** Undefined while the token is unknown. */
   #turn: number | undefined;
-  /** When all was asked for the last time. */
+  /** The fencing token at the last claim. */
   #claimedAt = -1;
   readonly #followed: FollowedJournal;
   readonly settler: Settler;
 
-  /** `writer`: an id that nobody had before. */
+  /** @param writer a new, unique ID */
   constructor(
     tables: SequencerTables,
     writer: string,
@@ -71,7 +75,7 @@ export class TurnSequencer implements Sequencer {
     if (await tables.take(this.#writer, asked)) await this.settler.all();
     const { turn, partitions } = await tables.open(this.#writer, asked);
     if (this.#claimedAt === -1 && partitions.some((found) => found !== undefined)) {
-      // These are the first ones: nothing was committed before.
+      // These are the writer's first partitions, so it has no commits yet.
       this.#claimedAt = turn;
       this.#turn = turn;
     }
@@ -116,7 +120,7 @@ export class TurnSequencer implements Sequencer {
         ? [group.heads, group.rows]
         : [group.heads.filter((head) => !isRefused(head)), group.rows.filter((row) => !isRefused(row))];
     const noted = { rows, objects, bytes: Buffer.concat(group.inline) };
-    // Until there is an answer it may be done, or not.
+    // The outcome is unknown until the response arrives.
     this.#turn = undefined;
     try {
       const { done, lostObjects } = await this.#tables.commit(this.#writer, turn, noted);
@@ -137,7 +141,7 @@ export class TurnSequencer implements Sequencer {
     return { lostObjects: [], refused };
   }
 
-  /** Those that are not as they were told here. */
+  /** Returns the log IDs of the heads that do not match the cached state. */
   #refusedOf(heads: readonly CommitHead[]): number[] {
     const refused: number[] = [];
     for (const { number, leaderEpoch, claim, baseOffset } of heads) {

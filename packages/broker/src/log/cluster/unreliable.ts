@@ -1,13 +1,14 @@
-// The simulated sequencer and its upkeep as one process reaches them: over a network that is slow, loses answers, and delivers statements after the process has
-// given up.
+// Connects one simulated process to the simulated database over a faulty network.
 //
-//   FAILED   nothing was done, and the caller knows soon                       UNAVAILABLE
-//   CONFLICT others came in between                                            CONFLICT
-//   LOST     it was done, and the answer never comes                           UNKNOWN after the time limit
-//   DROPPED  it never arrives                                                  UNKNOWN after the time limit
-//   LATE     it is done some time after the caller has given up                UNKNOWN after the time limit
+//   fault      what happens                               error code
+//   FAILED     not executed, fails quickly                UNAVAILABLE
+//   CONFLICT   not executed, serialization conflict       CONFLICT
+//   LOST       executed, but the response is lost         UNKNOWN after the timeout
+//   DROPPED    the request never arrives                  UNKNOWN after the timeout
+//   LATE       executed after the caller has timed out    UNKNOWN after the timeout
 //
-// A paused process hears of nothing until it goes on. After `kill` it hears of nothing any more; what it had asked for happens all the same.
+// A paused process receives its responses when it resumes. A killed process receives none, but its in-flight
+// requests still execute.
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { SimulatedFaults } from '@moldau/runtime/simulated/simulated-faults.ts';
 import type { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
@@ -82,14 +83,14 @@ export interface UnreliableParts {
 export class Unreliable {
   readonly #parts: UnreliableParts;
   #alive = true;
-  /** Answers that came while the process was paused. */
+  /** Responses that arrived while the process was paused. */
   #held: (() => void)[] | undefined;
 
   constructor(parts: UnreliableParts) {
     this.#parts = parts;
   }
 
-  /** `world` as the process reaches it. */
+  /** Wraps `tables` so that every call goes through the faulty network. */
   reach<World extends SequencerTables | Upkeep | OwnershipTables>(world: World): World {
     return new Proxy(world, {
       get: (target, operation) => {

@@ -1,4 +1,4 @@
-// The rules of the upkeep, on PostgreSQL and on the one for simulations.
+// The maintenance contract, run against PostgreSQL and against the simulation.
 import assert from 'node:assert/strict';
 import { beforeEach, it } from 'node:test';
 
@@ -17,7 +17,7 @@ await onBothKinds('upkeep', (begin) => {
     upkeep = world.upkeep;
   });
 
-  /** A partition with rows of these texts. */
+  /** Creates a partition with one row per text and returns its log ID. */
   const filled = async (partition: number, texts: readonly string[]): Promise<number> => {
     const to = await opened(world, partition, 0);
     await fillRows(world, to, texts);
@@ -96,7 +96,7 @@ await onBothKinds('upkeep', (begin) => {
     const row = replacing(number, { level: 2, length: 1 });
     const inline = [Buffer.from('B')];
     assert.equal(await upkeep.replace({ rows: [row], inline, object: undefined, abortMarkers: [3] }), 'done');
-    // Neither a merge nor a snapshot that comes late brings anything back.
+    // A late merge or snapshot must not restore removed data.
     const late = replacing(number, { replaces: 1, length: 1 });
     assert.equal(await upkeep.replace({ rows: [late], inline, object: undefined }), 'lost');
     await world.sequencer.saveSnapshots([{ number, offset: 6, content: undefined, epochs: [], aborted }]);

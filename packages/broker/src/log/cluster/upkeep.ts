@@ -1,53 +1,58 @@
-// What keeps the cluster engine small: rows that are replaced by fewer, objects that nobody needs any more, topics that were deleted.
+// The database interface for background maintenance: merging, compaction and garbage collection.
 //
-//   object   intent --never committed--> doomed --removed from the store--> removed --an hour later, once more--> no row
-//            used --no row names it-----> doomed ...
+// Object states ('doomed' means marked for deletion):
 //
-// Must stay true:
-//   - batches are replaced all together or not at all, and only by the partition's leader; a merged row never takes the place of a compacted one;
-//   - an object is doomed only when no commit can name it any more: its intent is taken away, or it was used and each row that named it has gone. Rows name an
-//     object from the commit on that takes its intent, never later;
-//   - readers that found a row just before it went have a while to read its object.
+//   'intent' --never committed--> 'doomed' --deleted--> 'removed' --deleted again an hour later--> no row
+//   'used'   --unreferenced-----> 'doomed'
+//
+// Invariants:
+// - Rows are replaced atomically, and only by the partition's leader. A merged row never replaces a compacted
+//   row.
+// - An object is marked for deletion only when no commit can reference it: either its intent is revoked, or
+//   all rows that referenced it are deleted. References are created only by the commit that consumes the
+//   intent.
+// - A reader that found a row just before it was deleted has a grace period to read the object.
 import type { Owned, RowPlace, Span } from './sequencer.ts';
 
-/** So many merged rows before the first unmerged one are looked at ... */
+/** How many merged rows before the first unmerged row `listUnmerged` returns. */
 export const MERGED_BEFORE = 16;
-/** ... and so many rows of a partition in all. */
+/** The maximum number of rows per partition that `listUnmerged` returns. */
 export const MAX_UNMERGED = 1000;
 
-/** The rows of a partition that begin at this offset or later. */
+/** Selects the rows of a partition that start at or after `fromOffset`. */
 export interface RowsFrom {
   readonly number: number;
   readonly fromOffset: number;
 }
 
+/** All methods may reject with DatabaseError. */
 export interface Upkeep {
   /**
-   * Rows of these partitions that were not merged yet, and a few merged ones before, by partition and offset. All methods: @throws DatabaseError (rejects)
+   * Returns the unmerged rows of the partitions and a few preceding merged rows, sorted by log ID and offset.
    */
   unmerged(partitions: readonly RowsFrom[]): Promise<readonly UnmergedRow[]>;
-  /** The bytes of rows that have them, in the order of what was asked. */
+  /** Returns the bytes of the requested inline rows, in request order. */
   inlineBytes(
     rows: readonly { readonly number: number; readonly baseOffset: number }[],
   ): Promise<readonly Uint8Array[]>;
-  /** Puts one row in place of several, for each partition. Merged rows have the same batches. It may be asked again: what was done is not done twice. */
+  /** Replaces several rows with one row in each partition. Safe to retry. */
   replace(replacement: Replacement): Promise<ReplaceOutcome>;
-  /** Takes away what can never count, or does not any more. Resolves to how many objects. */
+  /** Marks expired intents and unreferenced objects for deletion. Returns the number of objects marked. */
   doom(limits: DoomLimits): Promise<number>;
   /**
-   * Objects to remove from the store.
+   * Returns the objects that are due to be deleted from object storage.
    *
    * @param nowMs the grace period must have ended by this time (ms since the Unix epoch), and also by the
    *   database's clock
    */
   doomed(limits: DoomLimits, nowMs: number): Promise<readonly string[]>;
-  /** They were removed: notes it, or forgets those that were removed long after the first time. */
+  /** Records that the objects were deleted. After an object's second deletion, its row is dropped. */
   removed(objects: readonly string[], limits: DoomLimits): Promise<void>;
-  /** Takes away the next rows of deleted topics. False when there is none left. */
+  /** Deletes up to `maxRows` rows of deleted topics. Returns false if there were none. */
   purge(maxRows: number): Promise<boolean>;
-  /** Partitions of deleted topics that have no rows now. A merge that was under way may still leave one. */
+  /** Returns the partitions of deleted topics that have no rows. An in-flight merge may still add one. */
   emptied(): Promise<readonly number[]>;
-  /** They had none for a while, and are taken away. */
+  /** Drops deleted partitions that have stayed empty. */
   forget(partitions: readonly number[]): Promise<void>;
 }
 
@@ -59,31 +64,31 @@ export interface UnmergedRow extends Span {
 
 export interface Replacement {
   readonly rows: readonly ReplacingRow[];
-  /** The bytes of all rows that lie in no object. */
+  /** The bytes of the inline rows. */
   readonly inline: readonly Uint8Array[];
-  /** The object of all others, noted before; undefined when there is none. */
+  /** The reserved object that holds the other rows, if any. */
   readonly object: string | undefined;
-  /** For compacted rows, of one partition: the markers of aborted transactions that readers must go on being told of. */
+  /** For compaction, which covers a single partition: the abort markers that consumers still need. */
   readonly abortMarkers?: readonly number[];
 }
 
 export interface ReplacingRow extends Owned, Span, RowPlace {
-  /** So many rows lie from its base offset to its next one. */
+  /** The expected number of existing rows in its offset range. */
   readonly replaces: number;
   readonly parts: Uint8Array | undefined;
 }
 
 /**
- * - `done`     the new rows are there, but for partitions that are led elsewhere: nothing was changed of those
- * - `lost`     the object cannot be used (any more); nothing was changed
+ * - `done`: the rows were replaced, except in partitions whose leader has changed.
+ * - `lost`: the object has no valid intent or the rows have changed. Nothing was replaced.
  */
 export type ReplaceOutcome = 'done' | 'lost';
 
 export interface DoomLimits {
-  /** An intent is taken away when it is so old. */
+  /** An intent is revoked at this age. */
   readonly intentMs: number;
-  /** A used object that no row names, or a doomed one, goes after so long. */
+  /** The minimum age before an unreferenced object is marked, and before a marked object is deleted. */
   readonly graceMs: number;
-  /** What was removed is removed once more after so long. */
+  /** A deleted object is deleted again after this time. */
   readonly againMs: number;
 }

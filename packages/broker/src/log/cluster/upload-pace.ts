@@ -1,9 +1,12 @@
-// When what waits for an object is uploaded. Each object costs a request, so one waits for more, as long as more comes: who has sent all that he may before he is
-// answered gains nothing by waiting. The answers to one object bring the next requests: they are waited for, or each of them would have an object of its own for good.
+// Decides when to upload pending batches to object storage.
 //
-//   under way --ended--look--> has more come? --yes--> look again, for uploadWaitMs at most
-//       |                                     \-no---> upload
-//       \-- none has ended for uploadStalledMs --> stalled          enough, stalled, or after a pause --> upload at once
+// Each object costs one PUT, so the pacer lingers while more batches keep arriving, for at most
+// `uploadWaitMs`. It stops lingering once they stop, because a producer at its in-flight limit sends nothing
+// until it gets a response. Acknowledging an upload triggers the next produce requests, so the pacer waits
+// for that burst. Otherwise each request would end up in its own object.
+//
+// An upload starts immediately if enough bytes are pending, if object storage is stalled, or after an idle
+// period.
 import type { Clock } from '@moldau/runtime';
 
 import type { SharedLogSettings } from './settings.ts';
@@ -14,10 +17,10 @@ export class UploadPace {
   readonly #clock: Clock;
   readonly #settings: Settings;
   #underWay = 0;
-  /** When one ended, or the first of those under way began. */
+  /** When the last upload finished, or when the first in-flight upload started. */
   #sinceMs = -Infinity;
   #lookAtMs = 0;
-  /** What waited at the last look. */
+  /** The pending bytes at the last check. */
   #seenBytes = 0;
 
   constructor(clock: Clock, settings: Settings) {
@@ -25,7 +28,7 @@ export class UploadPace {
     this.#settings = settings;
   }
 
-  /** So long, in ms, until the store counts as stalled; 0: it does. */
+  /** The time in ms until object storage is considered stalled, or 0 if it already is. */
   get stalledInMs(): number {
     if (this.#underWay === 0) return Infinity;
     return Math.max(0, this.#sinceMs + this.#settings.uploadStalledMs - this.#clock.monotonic());
@@ -36,7 +39,7 @@ export class UploadPace {
     this.#underWay += 1;
   }
 
-  /** The batches of so many uploads have been answered. */
+  /** Records that `count` uploads have been acknowledged. */
   ended(count: number): void {
     if (count === 0) return;
     this.#underWay -= count;
@@ -45,7 +48,7 @@ export class UploadPace {
     this.#seenBytes = 0;
   }
 
-  /** So long at most, in ms, these bytes wait for more; 0: they are uploaded now. */
+  /** Returns how many ms to linger with this many pending bytes. 0 means upload now. */
   waitFor(bytes: number): number {
     const { objectBytes, uploadLookMs, uploadWaitMs } = this.#settings;
     if (bytes >= objectBytes) return 0;

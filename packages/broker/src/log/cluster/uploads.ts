@@ -1,12 +1,12 @@
-// Objects on their way to the store: batches of many partitions in each, several objects at a time.
+// Runs the concurrent uploads to object storage. Each object holds batches of many partitions. An upload is
+// retried until it succeeds, and then joins the next commit.
 //
-//   begin --> noted in PostgreSQL --> being written --> finished --> part of the next commit
-//                                          \-- tried again until it works --/
-//
-// Must stay true:
-//   - objects leave in the order in which they began, so that the batches of a partition are committed in order;
-//   - an object is tried again with the same bytes under the same id, unless the id is old, or a commit found that it does not count any more: then under a new one;
-//   - a section that is committed without its object stays in it, and its memory is held until the object is done with.
+// Invariants:
+// - Uploads are committed in the order in which they started, so each partition's batches stay in order.
+// - A retry uses the same bytes and ID. It takes a new ID only if the reservation has expired or a commit
+//   reported the object as lost.
+// - A section that is committed inline instead stays in the object. Its buffers are retained until the upload
+//   is done.
 import type { ObjectStore } from '@moldau/runtime';
 
 import type { BatchMemory } from '../batch-memory.ts';
@@ -17,10 +17,10 @@ import type { Section } from './section.ts';
 export interface Upload {
   readonly sections: readonly Section[];
   readonly length: number;
-  /** Undefined until it has one. */
+  /** Undefined until an ID has been allocated. */
   id: ObjectId | undefined;
   finished: boolean;
-  /** Sections that did not wait for it. */
+  /** Sections that were committed inline instead, with their retained buffers. */
   readonly passed: Map<Section, readonly BatchMemory[]>;
 }
 
@@ -29,7 +29,7 @@ export interface UploadParts {
   readonly ids: ObjectIds;
   readonly database: Outage;
   readonly store: Outage;
-  /** The oldest one may have finished. */
+  /** Called when an upload finishes. */
   readonly finished: () => void;
 }
 
@@ -54,13 +54,16 @@ export class Uploads {
     void this.#write(upload);
   }
 
-  /** Those that finished with none before them still under way. They come back, or are `done`. */
+  /**
+   * Removes and returns the finished uploads at the front of the queue. The caller must pass them to `done`
+   * or `requeue`.
+   */
   takeFinished(): readonly Upload[] {
     const unfinished = this.#uploads.findIndex(({ finished }) => !finished);
     return this.#uploads.splice(0, unfinished === -1 ? this.#uploads.length : unfinished);
   }
 
-  /** Their batches count now, or never will. */
+  /** Call when the batches of these uploads have been committed or discarded. */
   done(uploads: readonly Upload[]): void {
     for (const { sections, passed } of uploads) {
       for (const section of sections) if (!passed.has(section)) section.member.uploads -= 1;
@@ -68,7 +71,10 @@ export class Uploads {
     }
   }
 
-  /** Sections that are next in their partitions, so many bytes in all and of each at most: they are committed without their objects. */
+  /**
+   * Takes sections to commit inline instead of waiting for their upload. Only the next uncommitted section of
+   * a partition qualifies.
+   */
   takeStuck(maxBytes: number, mostOfOne: number): Section[] {
     const taken: Section[] = [];
     let room = maxBytes;
@@ -87,7 +93,7 @@ export class Uploads {
     return taken;
   }
 
-  /** What was taken was not committed, since these ids do not count any more: theirs are written anew. */
+  /** Returns uploads to the queue after a failed commit. Those with a lost ID are uploaded again. */
   putBack(uploads: readonly Upload[], lost: ReadonlySet<string>): void {
     this.#uploads.unshift(...uploads);
     for (const upload of uploads) {

@@ -1,8 +1,10 @@
-// One compaction as it goes over batches, whatever engine has them: first it notes which keys there are, then it decides what of each batch is left.
+// The per-batch work of a compaction, shared by both engines. The first pass maps the keys and the second
+// pass filters the records.
 //
-// A batch whose records cannot be read, or are not what its header says, stays as it is and counts for no key: versions of before stored such batches.
+// Earlier versions accepted batches with unreadable or inconsistent records. Such a batch is kept unchanged,
+// and its keys are not mapped.
 //
-// Must stay true: batches are handed in by offset; others run in between.
+// Invariants: batches are passed in offset order. The cleaner yields to the event loop regularly.
 import { CompressionError } from '@moldau/protocol/compression/codec.ts';
 import { batchIsControl, batchLastOffset, batchRecordCount } from '@moldau/protocol/records/batch-header.ts';
 import { RecordError } from '@moldau/protocol/records/record-error.ts';
@@ -16,9 +18,9 @@ import type { TransactionFates } from './transaction-fates.ts';
 
 export interface BatchCleanerParts {
   readonly slices: Slices;
-  /** Throws when the compaction must not go on. */
+  /** Throws if the compaction must stop. */
   readonly goOn: () => void;
-  /** Told of the first batch that cannot be read. */
+  /** Called for the first unreadable batch. */
   readonly unreadable: (error: Error) => void;
 }
 
@@ -30,7 +32,10 @@ export class BatchCleaner {
     this.#parts = parts;
   }
 
-  /** Notes the keys of the batch at `at`, from offset `from` on. Resolves to the offset of the record that did not fit into the map, if there is one. */
+  /**
+   * Adds the batch's keys from offset `from` on to the map. If the map fills up, returns the offset of the
+   * first record that did not fit.
+   */
   async note(
     bytes: Uint8Array,
     at: number,
@@ -49,7 +54,10 @@ export class BatchCleaner {
     return counts ? this.#unlessUnreadable(() => this.#noteRecords(keys, bytes, at, from)) : undefined;
   }
 
-  /** What of the batch at `at` is left; and the transaction that its marker aborts, if readers must go on being told of it. */
+  /**
+   * Filters the batch at `at`. If the batch is an abort marker that consumers still need, also returns its
+   * transaction.
+   */
   async filter(
     bytes: Uint8Array,
     at: number,
@@ -70,7 +78,7 @@ export class BatchCleaner {
   async #noteRecords(keys: KeyMap, bytes: Uint8Array, at: number, from: number): Promise<number | undefined> {
     const { slices } = this.#parts;
     const records = await recordsOf(bytes, at);
-    // All are looked at before the first key counts: older records must not go for the sake of what nobody can read.
+    // Parse all records before mapping any key. An unreadable batch must not supersede older records.
     for (const cursor = cursorOver(bytes, at, records); cursor.next();) if (slices.due) await slices.rest();
     for (const cursor = cursorOver(bytes, at, records); cursor.next();) {
       if (slices.due) await slices.rest();
@@ -80,7 +88,7 @@ export class BatchCleaner {
     return undefined;
   }
 
-  /** Undefined when the records of the batch cannot be read. */
+  /** Returns undefined if the batch's records are unreadable. */
   async #unlessUnreadable<T>(work: () => Promise<T>): Promise<T | undefined> {
     try {
       return await work();

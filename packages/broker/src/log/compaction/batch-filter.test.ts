@@ -1,4 +1,3 @@
-// What is left of one batch, by the rules.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
@@ -29,7 +28,7 @@ import { Slices } from './slices.ts';
 const NOW = 1_000_000;
 const RETENTION = 5000;
 
-/** Rules where the newest offset of each key is as given. */
+/** Builds filter rules with the given latest offset per key. */
 function rules(newest: Record<string, number>, more: Partial<FilterRules> = {}): FilterRules {
   const keys = new KeyMap(10_000, 0.9);
   for (const [key, offset] of Object.entries(newest)) keys.put(Buffer.from(key), offset);

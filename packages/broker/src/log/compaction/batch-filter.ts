@@ -1,18 +1,19 @@
-// What compaction leaves of one batch: all of it as it is, some of its records, its header alone, or nothing.
+// Applies the compaction rules to one batch. The result is the unchanged batch, a subset of its records, only
+// its header, or nothing.
 //
-//   record kept    it is the newest of its key as far as the key map knows, and either has a value or is a tombstone whose time is not over
-//   record gone    an older one of its key; a tombstone whose time is over; any of an aborted transaction; one without a key
-//   header kept    of the last batch of an active producer (its sequence and epoch), and of the last batch of all that is compacted (the
-//                  end of what is known); offsets, sequences and timestamps in it stay
+// - A record is kept if it is the latest for its key, and has a value or is an unexpired tombstone.
+// - A record is removed if it is superseded, is an expired tombstone, was aborted or has no key.
+// - An emptied batch keeps its header if it is an active producer's last batch (to preserve its sequence and
+//   epoch), or the last batch of the compacted range (to preserve the end offset).
 //
-// The time of a tombstone, and of a marker whose transaction is gone, begins with the first compaction that meets it: that one writes the end of the time
-// (the delete horizon, KIP-534) into the batch, in place of the base timestamp.
+// The first compaction that sees a tombstone, or a marker whose transaction has no data left, sets the
+// batch's delete horizon (KIP-534). The horizon replaces the base timestamp, so the records' timestamp deltas
+// are rewritten.
 //
-//   batch       | base timestamp | ... | record: size, attributes, timestamp delta | offset delta, key, value, headers |
-//                 ^ the horizon                       ^ taken from there then        ^ never touched
-//
-// Must stay true: base offset, last offset, leader epoch, producer fields and codec of a batch never change; a kept record keeps offset, timestamp and every
-// byte of its content; a batch of which all is kept stays byte for byte, unless it gets its horizon.
+// Invariants:
+// - A batch's base offset, last offset, leader epoch, producer fields and codec never change.
+// - A kept record keeps its offset, timestamp and content.
+// - If all records are kept, the batch is byte-identical unless it gets a delete horizon.
 import {
   CODEC_MASK,
   DELETE_HORIZON_FLAG,
@@ -47,28 +48,32 @@ import type { Slices } from './slices.ts';
 
 export interface FilterRules {
   readonly keys: KeyMap;
-  /** The key map knows every record below; those from here on are kept. */
+  /** The key map covers all records below this offset. Later records are kept. */
   readonly mappedTo: number;
-  /** Where this compaction ends, whatever the key map could take: the batch that ends there is kept. */
+  /** The end of the compacted range. The header of the batch that ends here is kept. */
   readonly endOffset: number;
   readonly nowMs: number;
   readonly deleteRetentionMs: number;
   lastOfProducer(producerId: number): LastOfProducer | undefined;
-  /** Used for one batch after the other. */
   readonly scratch: Scratch;
 }
 
-/** Memory in which batches are put together: it grows to the largest. */
+/** A reusable buffer for building batches. It grows to fit the largest batch. */
 export class Scratch {
   bytes = new Uint8Array(0);
 }
 
-/** `keep`: as it is; `drop`: nothing; else what takes its place, in memory that the next batch may use again. */
+/**
+ * 'keep' leaves the batch unchanged and 'drop' removes it. Bytes are a replacement batch, valid until the
+ * next batch is filtered.
+ */
 export type Filtered = 'keep' | 'drop' | Uint8Array;
 
 /**
- * Decides over the batch at `at`. `removable`: data of an aborted transaction, or a marker without any before it.
- * Rejects with RecordError or CompressionError for records that cannot be read.
+ * Filters the batch at `at`.
+ * @param removable true for data of an aborted transaction, or for a marker whose transaction has no data
+ *   left
+ * @throws RecordError or CompressionError if the records are unreadable
  */
 export async function filterBatch(
   bytes: Uint8Array,
@@ -124,7 +129,9 @@ function headerStays(bytes: Uint8Array, at: number, rules: FilterRules): boolean
     : batchIsControl(bytes, at) && batchProducerEpoch(bytes, at) === last.epoch;
 }
 
-/** The batch without records: what a producer's sequence and epoch, and the offsets, are read from. */
+/**
+ * Returns the batch's header without records. It preserves the offsets and the producer's sequence and epoch.
+ */
 function emptied(bytes: Uint8Array, at: number): Uint8Array {
   return withHeader(new Uint8Array(RECORD_BATCH_OVERHEAD), bytes, at, {
     attributes: batchAttributes(bytes, at) & ~(CODEC_MASK | DELETE_HORIZON_FLAG),
@@ -134,7 +141,7 @@ function emptied(bytes: Uint8Array, at: number): Uint8Array {
   });
 }
 
-/** The batch at `at` with those of its records that have a flag, and with a delete horizon that it did not have if that is given. */
+/** Rebuilds the batch with only the flagged records, and sets the delete horizon if one is given. */
 async function rewritten(
   bytes: Uint8Array,
   at: number,
@@ -159,7 +166,7 @@ async function rewritten(
   });
 }
 
-/** Room for a header, then the records, compressed. */
+/** Returns the compressed records, preceded by space for a batch header. */
 async function compressed(codec: CodecName, records: Uint8Array): Promise<Uint8Array> {
   const stored =
     records.length <= SMALL_BYTES ? compress(codec, records) : await compressAsync(codec, records);
@@ -168,7 +175,10 @@ async function compressed(codec: CodecName, records: Uint8Array): Promise<Uint8A
   return batch;
 }
 
-/** Records of one batch behind one another, as they lie in it but for the timestamp where that counts from another one now. */
+/**
+ * Collects the kept records. They are copied unchanged, except that timestamp deltas follow a new base
+ * timestamp.
+ */
 class KeptRecords {
   count = 0;
   maxTimestamp = NO_TIMESTAMP;
@@ -176,14 +186,14 @@ class KeptRecords {
   readonly #scratch: Scratch;
   #end = RECORD_BATCH_OVERHEAD;
 
-  /** `baseTimestamp`: what timestamps count from now, if that changes. */
+  /** @param baseTimestamp the new base timestamp, or undefined if it is unchanged */
   constructor(baseTimestamp: number | undefined, scratch: Scratch) {
     this.#baseTimestamp = baseTimestamp;
     this.#scratch = scratch;
     this.#reserve(0);
   }
 
-  /** Room for a header, then the records. */
+  /** The records, preceded by space for a batch header. */
   get batch(): Uint8Array {
     return this.#target.subarray(0, this.#end);
   }
@@ -213,7 +223,7 @@ class KeptRecords {
     const size = 1 + varlongSize(timestamp - baseTimestamp) + rawBehindTimestamp.length;
     this.#reserve(varintSize(size) + size);
     let at = writeVarint(this.#target, this.#end, size);
-    // Attributes: no bit of them means anything.
+    // Record attributes are unused.
     this.#target[at++] = 0;
     at = writeVarlong(this.#target, at, timestamp - baseTimestamp);
     this.#target.set(rawBehindTimestamp, at);
@@ -235,7 +245,7 @@ interface ChangedFields {
   readonly recordCount: number;
 }
 
-/** Puts a header in front of the records in `batch`: that of the batch at `at` in `bytes` but for the fields given. */
+/** Writes a header into `batch`. Fields not in `fields` are copied from the original batch at `at`. */
 function withHeader(batch: Uint8Array, bytes: Uint8Array, at: number, fields: ChangedFields): Uint8Array {
   writeBatchHeader(batch, 0, {
     baseOffset: batchBaseOffset(bytes, at),

@@ -1,15 +1,15 @@
-// How compaction works, for all logs of a store; what it does to a single log are settings of that log (LogConfig).
+// The log cleaner config, which applies to all logs of a store. Per-log options are in LogConfig.
 
 export interface CleanerSettings {
   /** `log.cleaner.enable`. */
   readonly enabled: boolean;
-  /** `log.cleaner.dedupe.buffer.size`: memory for the keys of one pass, 24 bytes a key. */
+  /** `log.cleaner.dedupe.buffer.size`: the size of the key map. Each key takes 24 bytes. */
   readonly dedupeBufferBytes: number;
-  /** `log.cleaner.io.buffer.load.factor`: the share of that memory that is filled; more keys, and longer searches. */
+  /** `log.cleaner.io.buffer.load.factor`: the maximum load factor of the key map. */
   readonly dedupeLoadFactor: number;
-  /** `log.cleaner.io.max.bytes.per.second`: how much is read at most, of both reads of a pass. */
+  /** `log.cleaner.io.max.bytes.per.second`: the read rate limit, covering both passes. */
   readonly ioBytesPerSecond: number;
-  /** `log.cleaner.backoff.ms`: how long to wait when no log is worth compacting. */
+  /** `log.cleaner.backoff.ms`: how long to sleep when no log needs compaction. */
   readonly backoffMs: number;
 }
 

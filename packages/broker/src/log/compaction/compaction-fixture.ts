@@ -1,4 +1,5 @@
-// For tests of compaction, of both engines: a writer of keyed records and transactions that remembers what it wrote, and what compaction must leave of that.
+// Compaction test helpers for both engines: a writer of keyed records and transactions, and a model of what
+// compaction must retain.
 import assert from 'node:assert/strict';
 import { buildEndTransactionBatch } from '@moldau/protocol/records/control-record.ts';
 import type { CodecName } from '@moldau/protocol/compression/codec.ts';
@@ -48,21 +49,21 @@ interface WrittenBatch {
   readonly producerId: number;
   readonly transactional: boolean;
   aborted: boolean;
-  /** When compaction may drop its tombstones. */
+  /** The delete horizon of the batch's tombstones. */
   horizon: number | undefined;
-  /** Records that the last compaction has left. */
+  /** The records that survived the last compaction. */
   left: readonly WrittenRecord[];
 }
 
 export interface BatchSpec {
-  /** Keys and values; null: a tombstone. */
+  /** A null value is a tombstone. */
   readonly records: readonly (readonly [key: string, value: string | null])[];
   readonly codec?: CodecName;
   readonly producerId?: number;
   readonly transactional?: boolean;
 }
 
-/** Appends to a log, and knows what has to be there. */
+/** Appends to a log and tracks its expected content. */
 export class KeyedWriter {
   log: PartitionLog;
   witness: Witness;
@@ -158,7 +159,7 @@ export class KeyedWriter {
     }
   }
 
-  /** The log has been opened anew: what a partition does at its replay. */
+  /** Switches to a reopened log and re-adds the aborted transactions, as a partition does during replay. */
   reopened(log: PartitionLog, witness: Witness): void {
     const restored = witness.events.findLast((event) => event.startsWith('restore'))!;
     const from = Number(restored.slice(restored.lastIndexOf(' ')));
@@ -186,7 +187,10 @@ export class KeyedWriter {
     ]);
   }
 
-  /** What a compaction at `nowMs` of all below `cleanedTo` leaves, by the rules; remembers it. */
+  /**
+   * Updates the model for a compaction of the offsets below `cleanedTo` at `nowMs`. Returns the surviving
+   * records.
+   */
   compacted(cleanedTo: number, nowMs: number, deleteRetentionMs: number): WrittenRecord[] {
     const newest = new Map<string, number>();
     for (const batch of this.batches) {
@@ -213,7 +217,7 @@ export class KeyedWriter {
     return this.batches.flatMap(({ left }) => left);
   }
 
-  /** What read_committed readers must make of it all: the newest value of each key. */
+  /** The latest committed value of each key. */
   table(): Map<string, string> {
     return tableOf(this.batches.filter(({ aborted }) => !aborted).flatMap(({ records }) => records));
   }
@@ -235,24 +239,24 @@ export interface StoredBatch {
   readonly baseSequence: number;
   readonly records: number;
   readonly control: boolean;
-  /** Of its records; -1 when there are none. */
+  /** -1 if the batch has no records. */
   readonly maxTimestamp: number;
 }
 
 export interface LogContent {
   readonly batches: readonly StoredBatch[];
-  /** What any reader sees. */
+  /** The records that a read_uncommitted consumer sees. */
   readonly records: readonly WrittenRecord[];
-  /** What a read_committed reader makes of it: a consumer's own way, with the aborted transactions it is told of. */
+  /** The records that a read_committed consumer sees after filtering by the aborted transactions. */
   readonly committed: readonly WrittenRecord[];
 }
 
-/** Lets simulated time pass until the work is done. */
+/** Advances simulated time until the promise settles. */
 export interface Runs {
   run<T>(work: Promise<T>): Promise<T>;
 }
 
-/** Reads all of the log as consumers do, a small piece at a time, checking each batch. */
+/** Reads and validates the whole log in small fetches, as a consumer would. */
 export async function readContent(world: Runs, log: PartitionLog): Promise<LogContent> {
   const batches: StoredBatch[] = [];
   const records: WrittenRecord[] = [];
@@ -313,7 +317,10 @@ const CODECS: readonly CodecName[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd'];
 const IDEMPOTENT = [1, 2];
 const TRANSACTIONAL = [10, 11, 12];
 
-/** Writes `steps` things of all kinds: batches of every codec, of idempotent producers, transactions that end in either way or not yet. */
+/**
+ * Writes `steps` random batches and markers. Covers all codecs, idempotent producers, and committed, aborted
+ * and open transactions.
+ */
 export function writeRandomly(writer: KeyedWriter, random: SeededRandom, steps: number): void {
   for (let step = 0; step < steps; step++) {
     const kind = random.integer(10);
@@ -340,7 +347,7 @@ export interface CompactedRun {
   readonly log: PartitionLog;
 }
 
-/** Content is what the rules leave, and every way to it leads there. */
+/** Checks that the log matches the model, through sequential reads, random reads and timestamp lookups. */
 export async function checkContent(run: CompactedRun): Promise<LogContent> {
   const { world, log, writer, random } = run;
   const content = await readContent(world, log);

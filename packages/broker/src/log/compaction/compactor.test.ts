@@ -6,7 +6,7 @@ import { Compactor, type CompactedLog } from './compactor.ts';
 
 const BACKOFF_MS = 1000;
 
-/** How often a log is looked at in ten rounds when the first look fails because of `cause`. */
+/** Returns how often a log is checked in ten rounds if the first check fails with this cause. */
 async function looksAfter(cause: string): Promise<number> {
   const scheduler = SimulatedScheduler.fromSeed(1);
   let looks = 0;

@@ -1,10 +1,8 @@
-// Compacts the logs of a store in the background: one at a time, the dirtiest of those that are due first, until none is; then it waits.
+// Compacts the logs of a store in the background, one at a time, starting with the highest dirty ratio.
+// Sleeps when no log is due.
 //
-//   wait backoff -> look at all compacted logs -> none due: wait again
-//                                              -> compact the one with the largest dirty ratio -> look again
-//
-// Must stay true: a log that cannot be compacted is told once and left alone until the next start; the others go on. One that cannot be read because a database
-// or an object store is away is none of these.
+// Invariants: a log whose compaction fails is logged once and skipped until the next restart. Other logs are
+// unaffected. A database or object storage outage does not count as a failure.
 import { expiryNow, type Clock, type Timer } from '@moldau/runtime';
 
 import { isOutage } from '../is-outage.ts';
@@ -12,21 +10,20 @@ import type { LogLogger } from '../log-logger.ts';
 import { LogError, type CompactionResult, type LogConfig } from '../partition-log.ts';
 import type { CleanerSettings } from './cleaner-settings.ts';
 
-/** A log as the compactor sees it. */
+/** The view of a log that the compactor needs. */
 export interface CompactedLog {
-  /** For people. */
+  /** Used in log messages. */
   readonly name: string;
   readonly config: Pick<LogConfig, 'compacts'>;
-  /** It takes nothing any more. */
   readonly closed: boolean;
-  /** Whether it is worth it, and how much: the share of bytes that were not compacted yet. */
+  /** Returns the dirty ratio and whether compaction is due. */
   dirtiness(nowMs: number): Promise<Dirtiness>;
   compact(nowMs: number): Promise<CompactionResult>;
 }
 
 export interface Dirtiness {
   readonly isDue: boolean;
-  /** 0 to 1. */
+  /** The fraction of uncompacted bytes, from 0 to 1. */
   readonly ratio: number;
 }
 
@@ -39,7 +36,7 @@ export interface CompactorParts {
 
 export class Compactor {
   readonly #parts: CompactorParts;
-  /** Logs that cannot be compacted. */
+  /** Logs whose compaction has failed. */
   readonly #uncleanable = new WeakSet<CompactedLog>();
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
@@ -50,7 +47,7 @@ export class Compactor {
     this.#later();
   }
 
-  /** Begins nothing more, and waits for what runs: that gives up soon once its log is closed. */
+  /** Stops scheduling and waits for the running compaction, which aborts soon after its log is closed. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
@@ -67,7 +64,7 @@ export class Compactor {
   }
 
   async #run(): Promise<void> {
-    // A log for which the disk had no room is not tried again in this round.
+    // Logs that failed or made no progress are not retried in this round.
     const skipped = new Set<CompactedLog>();
     while (!this.#stopped && this.#parts.cleaner().enabled) {
       const dirtiest = await this.#dirtiest(skipped);
@@ -103,11 +100,11 @@ export class Compactor {
     return dirtiest;
   }
 
-  /** True when nothing can be compacted now. */
+  /** Handles a compaction error. Returns true if the round must end. */
   #failed(log: CompactedLog, error: Error): boolean {
     const code = error instanceof LogError ? error.code : 'IO';
     if (log.closed) return false;
-    // The engine has told why itself.
+    // The engine has already logged the cause.
     if (code === 'FAILED' || code === 'CLOSED' || isOutage(error)) return true;
     if (code === 'NO_SPACE') {
       this.#parts.logger?.warn(

@@ -1,4 +1,3 @@
-// The map from keys to their newest offsets: right for any keys, within its memory.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 

@@ -1,22 +1,20 @@
-// The newest offset of every key in a stretch of log, in a memory of a stated size: a hash table in one piece of typed arrays, without an
-// object or a copy for any key.
+// Maps each key to its latest offset, like Kafka's OffsetMap. It is a fixed-size hash table with linear
+// probing, stored in typed arrays. Keys themselves are not stored.
 //
 //   slot:  uint32 x 4   the first 128 bits of the key's SHA-256
-//          float64      its newest offset + 1; 0: the slot is free
+//          float64      the latest offset + 1, or 0 if the slot is free
 //
-// The bits of the digest also say where to begin looking; the next free slot behind that takes the key (linear probing).
-//
-// Must stay true: two keys count as one only if 128 bits of SHA-256 agree, which nobody can bring about; no more than `capacity` keys are
-// taken, so that a free slot ends every search.
+// Invariants:
+// - Two keys collide only if 128 bits of their SHA-256 digests match.
+// - At most `capacity` keys are stored, so every probe sequence reaches a free slot.
 import assert from 'node:assert/strict';
 import { hash } from 'node:crypto';
 
-/** Memory for one key. */
 export const KEY_MAP_SLOT_BYTES = 24;
 const DIGEST_WORDS = 4;
 
 export class KeyMap {
-  /** So many keys fit. */
+  /** The maximum number of keys. */
   readonly capacity: number;
   readonly #slots: number;
   readonly #digests: Uint32Array;
@@ -24,7 +22,11 @@ export class KeyMap {
   readonly #digest = new Uint32Array(DIGEST_WORDS);
   #size = 0;
 
-  /** `maxBytes`: the memory it may take; `maxKeys`: how many there are at most, where that needs less; `loadFactor`: the share of slots in use. */
+  /**
+   * @param maxBytes the memory limit
+   * @param loadFactor the maximum fraction of slots in use
+   * @param maxKeys an upper bound on the number of keys, used to allocate less
+   */
   constructor(maxBytes: number, loadFactor: number, maxKeys = Infinity) {
     const needed = Math.ceil((maxKeys + 1) / loadFactor) + 1;
     this.#slots = Math.max(2, Math.min(Math.floor(maxBytes / KEY_MAP_SLOT_BYTES), needed));
@@ -41,7 +43,10 @@ export class KeyMap {
     return this.#digests.byteLength + this.#ends.byteLength;
   }
 
-  /** Notes that `key` has a record at `offset`, which is beyond all noted before. False: there is no room for another key. */
+  /**
+   * Sets the latest offset of `key`. Offsets must be added in order. Returns false if the key is new and the
+   * map is full.
+   */
   put(key: Uint8Array, offset: number): boolean {
     const slot = this.#find(key);
     if (this.#ends[slot] === 0) {
@@ -54,12 +59,12 @@ export class KeyMap {
     return true;
   }
 
-  /** The newest offset of `key`; -1 when it was not noted. */
+  /** Returns the latest offset of `key`, or -1 if it is not in the map. */
   get(key: Uint8Array): number {
     return this.#ends[this.#find(key)]! - 1;
   }
 
-  /** The slot that has the key, or the free one that would take it. */
+  /** Returns the key's slot, or the free slot where it would be inserted. */
   #find(key: Uint8Array): number {
     const wanted = this.#digest;
     digestInto(wanted, key);
@@ -81,7 +86,7 @@ export class KeyMap {
   }
 }
 
-/** A digest as a latin1 string costs a fraction of one in a buffer. */
+/** Getting the digest as a latin1 string is much faster than getting a Buffer. */
 function digestInto(target: Uint32Array, key: Uint8Array): void {
   const text = hash('sha256', key, 'latin1');
   for (let word = 0; word < DIGEST_WORDS; word++) {

@@ -1,13 +1,11 @@
-// Compaction in small pieces: the event loop belongs to those who produce and fetch, and the disk too where a rate is set.
+// Time slicing and I/O throttling for background work, so that it does not delay produce and fetch requests.
 //
-//   work ... due -> rest (others run) -> work ... due -> rest ...
-//
-// Must stay true: work goes on for at most `SLICE_MS` (and one record or batch more) before it rests.
+// Invariants: work yields to the event loop after at most `SLICE_MS`, plus the time for one record or batch.
 import type { Clock } from '@moldau/runtime';
 
-/** Longer pieces would show in the latencies of requests. */
+/** Longer slices would show up in request latency. */
 const SLICE_MS = 1;
-/** The clock is asked once in so many records. */
+/** `shouldYield` reads the clock only once per this many records. */
 const RECORDS_PER_LOOK = 64;
 
 export class Slices {
@@ -18,7 +16,7 @@ export class Slices {
   #bytes = 0;
   #since: number;
 
-  /** `bytesPerSecond`: reads and writes together, `log.cleaner.io.max.bytes.per.second`; asked anew each time. */
+  /** @param bytesPerSecond returns the current I/O rate limit (`log.cleaner.io.max.bytes.per.second`) */
   constructor(clock: Clock, bytesPerSecond: () => number) {
     this.#clock = clock;
     this.#bytesPerSecond = bytesPerSecond;
@@ -26,30 +24,30 @@ export class Slices {
     this.#endsAt = this.#since + SLICE_MS;
   }
 
-  /** Whether it is time to rest. Cheap: to be asked with every record. */
+  /** True if the slice has ended. Cheap enough to check for every record. */
   get due(): boolean {
     this.#records += 1;
     if (this.#records < RECORDS_PER_LOOK) return false;
     return this.over;
   }
 
-  /** The same, exactly: to be asked with every batch. */
+  /** Like `shouldYield`, but always reads the clock. Check this for every batch. */
   get over(): boolean {
     this.#records = 0;
     return this.#clock.monotonic() >= this.#endsAt;
   }
 
-  /** Lets all others run. */
+  /** Yields to the event loop and starts a new slice. */
   async rest(): Promise<void> {
     await this.#pause(0);
   }
 
-  /** So many bytes were read or written: waits as long as the rate asks for. */
+  /** Accounts for `bytes` of I/O and sleeps as long as the rate limit requires. */
   async used(bytes: number): Promise<void> {
     this.#bytes += bytes;
     const dueMs = (this.#bytes / this.#bytesPerSecond()) * 1000;
     const earlyMs = dueMs - (this.#clock.monotonic() - this.#since);
-    // A wait of less than this costs more than it gives.
+    // Shorter sleeps are not worth a timer.
     if (earlyMs >= 1) await this.#pause(earlyMs);
     if (this.#bytes > 64 * 1024 * 1024 || dueMs === 0) this.#restart();
   }

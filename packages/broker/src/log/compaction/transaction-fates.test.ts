@@ -1,4 +1,3 @@
-// Whose transaction a batch belongs to, and which markers may go.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 

@@ -1,12 +1,10 @@
-// Which transaction a batch belongs to while a log is read in order: one that was aborted, or not; and whether a marker still has data before it.
+// Tracks transactions while a log is read in order, like Kafka's CleanedTransactionMetadata. Reports whether
+// a batch was aborted and whether a marker still has data.
 //
-//   aborted transactions (by first offset)    ....[first ......... marker]....
-//   batches in order                           begin to count at `first`, end at the marker
+// A marker is removable only if no batch of its transaction was seen, which means that an earlier compaction
+// removed them all.
 //
-// A transaction seen here stays "open" until its marker. The marker may go only when no batch of the transaction was met on the way: then an
-// earlier compaction has removed them all.
-//
-// Must stay true: batches and markers are handed in by offset, each once; aborted transactions before any batch that lies behind their first offset.
+// Invariants: each batch and marker is passed once, in offset order.
 import {
   batchIsTransactional,
   batchLastOffset,
@@ -19,12 +17,12 @@ import { loggedMarker } from '../logged-marker.ts';
 
 interface OpenAborted {
   readonly transaction: AbortedTransaction;
-  /** A batch of it was met. */
+  /** True once a batch of the transaction has been seen. */
   met: boolean;
 }
 
 export class TransactionFates {
-  /** By first offset, those not begun yet. */
+  /** The aborted transactions, sorted by first offset. */
   readonly #ahead: AbortedTransaction[];
   #nextAhead = 0;
   readonly #openAborted = new Map<number, OpenAborted>();
@@ -34,7 +32,7 @@ export class TransactionFates {
     this.#ahead = [...aborted].sort((a, b) => a.firstOffset - b.firstOffset);
   }
 
-  /** Takes a batch with data; true when its transaction was aborted: nobody may read its records. */
+  /** Processes a data batch. Returns true if it belongs to an aborted transaction. */
   onData(bytes: Uint8Array, at: number): boolean {
     this.#beginUpTo(batchLastOffset(bytes, at));
     if (!batchIsTransactional(bytes, at)) return false;
@@ -49,8 +47,8 @@ export class TransactionFates {
   }
 
   /**
-   * Takes a control batch. `removable`: nothing of its transaction is left before it. `aborted`: the transaction that it ends and that readers
-   * must go on being told of.
+   * Processes a control batch. `removable` is true if its transaction has no data left. `aborted` is the
+   * aborted transaction that it ends, if consumers still need that entry.
    */
   onControl(
     bytes: Uint8Array,

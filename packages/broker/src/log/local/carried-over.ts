@@ -1,10 +1,12 @@
-// What a start leaves in the write-ahead log. Bringing a partition into segments takes some ms, most of them waiting for the disk: after a crash of a broker with
-// thousands of partitions that would be minutes. So beyond a few, what they have in no segment is written to the log once more, by one frame:
+// Speeds up crash recovery when many partitions have data in the WAL.
 //
-//   last run    [frame][frame][frame]torn        all of these files are free now
-//   this start  [one frame: everything that is in no segment] --> each log takes its own when it is opened, as if it had just been committed
+// Flushing one partition to its segments takes a few ms, so thousands of partitions would take minutes.
+// Instead, recovery rewrites all unflushed batches as one frame in a new WAL file, which frees the old files.
+// Each log takes its batches from that frame when it is opened, as if they had just been committed.
 //
-// Must stay true: the frame is durable before the checkpoint that begins with it; that begins with it until each log has taken what is its own.
+// Invariants:
+// - The frame is durable before the checkpoint that points to it.
+// - Checkpoints keep the frame until every log has taken its batches.
 import type { Disk } from '@moldau/runtime';
 import { makeDurableDirectory } from '@moldau/runtime/small-files.ts';
 
@@ -24,21 +26,21 @@ interface CarriedBatch {
 export class CarriedOver implements CheckpointMember {
   readonly tail = new Tail();
   readonly #sequence: number;
-  /** By partition. */
+  /** By partition key. */
   readonly #batches: Map<string, readonly CarriedBatch[]>;
 
-  /** @param sequence of the frame */
+  /** @param sequence the sequence number of the frame */
   constructor(sequence: number, logs: ReadonlyMap<string, LocalPartitionLog>) {
     this.#sequence = sequence;
     this.#batches = new Map(logs.entries().map(([key, log]) => [key, batchesOf(log)]));
   }
 
-  /** The checkpoint needs the frame for logs that are not open yet; those that are say so themselves. */
+  /** Keeps the frame needed while some logs are still unopened. Open logs report their own position. */
   get dirtyFrom(): number {
     return this.#batches.size === 0 ? 0 : this.#sequence;
   }
 
-  /** Gives a log that has just been opened what is its own. */
+  /** Hands a newly opened log its batches. */
   give(key: string, log: LocalPartitionLog, observer: LogObserver): void {
     for (const { batch, beginsSegment } of this.#batches.get(key) ?? []) {
       observer.replay(batch.bytes, 0);
@@ -47,12 +49,12 @@ export class CarriedOver implements CheckpointMember {
     this.#batches.delete(key);
   }
 
-  /** The partition is gone. */
+  /** Drops the batches of a removed partition. */
   forget(key: string): void {
     this.#batches.delete(key);
   }
 
-  // Only logs that are open can be written to segments.
+  // Only open logs can be flushed to segments.
   async flush(): Promise<void> {}
   async settle(): Promise<void> {}
   checkpointed(): void {}
@@ -67,7 +69,10 @@ function batchesOf({ tail, state }: LocalPartitionLog): CarriedBatch[] {
   return batches;
 }
 
-/** Writes what the logs have in no segment as the first frame of a new file, durably. @throws DiskError */
+/**
+ * Durably writes the logs' unflushed batches as the first frame of a new WAL file.
+ * @throws DiskError
+ */
 export async function logAnew(
   disk: Disk,
   storeFolder: string,
@@ -75,7 +80,8 @@ export async function logAnew(
   { sequence, epoch, fileNumber }: { sequence: number; epoch: number; fileNumber: number },
 ): Promise<WalFile> {
   const frame = new FrameWriter();
-  // It says of no other frame that it was durable: until there is a checkpoint, the next start cuts off what this one has cut off.
+  // The frame confirms no earlier frame as durable. Until the next checkpoint, another recovery must truncate
+  // the same torn tail.
   frame.begin(sequence, 0, epoch);
   for (const log of logs) {
     frame.batches(log);

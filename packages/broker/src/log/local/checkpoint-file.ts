@@ -1,13 +1,16 @@
-// `checkpoint`: what is durable in the segments of every partition, and from where the write-ahead log is still needed.
-// Replaced as a whole by each checkpoint; the one file that a start has to read, however many partitions there are.
+// The `checkpoint` file records the durable state of every partition's segments and the first WAL frame that
+// is still needed. Each checkpoint replaces it atomically. Startup reads this one file, however many
+// partitions there are.
 //
 //   moldau-log-checkpoint 1 <CRC-32C of the rest, 8 hex digits>\n
 //   { "walSequence": ..., "walEpoch": ..., "partitions": [ ... ] }\n
 //
-// Beside it, for Kafka's tools and people: `log-start-offset-checkpoint` and `recovery-point-offset-checkpoint` in Kafka's format. They are
-// written and never read.
+// `log-start-offset-checkpoint` and `recovery-point-offset-checkpoint` are also written, in Kafka's format,
+// for operators and Kafka's tools. The broker never reads them.
 //
-// Must stay true: what an entry says is durable before the checkpoint is; frames below `walSequence` are in no way needed.
+// Invariants:
+// - Everything that an entry describes is durable before the checkpoint is.
+// - Frames below `walSequence` are not needed.
 import type { Disk } from '@moldau/runtime';
 
 import { crc32c } from '@moldau/protocol/crc32c.ts';
@@ -20,49 +23,52 @@ import { readWhole, replaceWhole, writeHint } from '@moldau/runtime/small-files.
 export interface PartitionCheckpoint {
   readonly id: PartitionId;
   readonly startOffset: number;
-  /** Where the durable part of the segments ends. */
+  /** The end of the durable data in the segments. */
   readonly endOffset: number;
-  /** Of all segments. */
+  /** Total size of all segments. */
   readonly sizeInBytes: number;
-  /** The last segment; undefined when there is none yet. */
+  /** The active segment, or undefined if there are no segments. */
   readonly active: { readonly baseOffset: number; readonly progress: SegmentProgressState } | undefined;
-  /** How many aborted transactions the newest `.txnindex` holds; undefined when there is none. */
+  /** The entry count of the newest `.txnindex` file, if there is one. */
   readonly aborted?: AbortedMark | undefined;
   readonly epochs: readonly EpochEntry[];
-  /** The newest producer snapshot; `stored`: there is a file (else there was nothing to remember). */
+  /** The latest producer snapshot. `stored` is false if the state was empty and no file was written. */
   readonly snapshot: { readonly offset: number; readonly stored: boolean } | undefined;
-  /** Of a log that is, or was, compacted. */
+  /** Present if the log has ever been compacted. */
   readonly compaction?: CompactionMark | undefined;
-  /** What is wrong with the partition's files: it is out of service until someone gives up what is lost. */
+  /** Why the partition is offline. It stays offline until an operator repairs it. */
   readonly damage?: string | undefined;
 }
 
-/** How many entries the index of aborted transactions of a segment holds. */
+/** The number of entries in a segment's transaction index. */
 export interface AbortedMark {
   readonly segment: number;
   readonly entries: number;
 }
 
-/** How far compaction has come with a log. */
+/** The compaction progress of a log. */
 export interface CompactionMark {
-  /** Everything below has been compacted; the rest is dirty. */
+  /** Offsets below this are compacted. The rest is dirty. */
   readonly cleanedTo: number;
-  /** Segments that begin below may have gaps between their offsets. Durable before the first of them is put in place. */
+  /**
+   * Segments that start below this offset may have offset gaps. It is made durable before such a segment is
+   * installed.
+   */
   readonly gapsBelow: number;
 }
 
-/** A partition that is gone while the write-ahead log may still have frames of it. */
+/** A removed partition that may still have frames in the WAL. */
 export interface RemovedPartition {
-  /** Topic id and partition. */
+  /** `<topic ID>-<partition>`. */
   readonly key: string;
-  /** The first frame that cannot be of it any more. */
+  /** No frame from this sequence number on belongs to the partition. */
   readonly sequence: number;
 }
 
 export interface Checkpoint {
-  /** The first frame of the write-ahead log that is needed. */
+  /** The first WAL frame that is still needed. */
   readonly walSequence: number;
-  /** Files of an older epoch hold nothing. */
+  /** WAL files with an older epoch are empty. */
   readonly walEpoch: number;
   readonly partitions: readonly PartitionCheckpoint[];
   readonly removed: readonly RemovedPartition[];
@@ -71,7 +77,10 @@ export interface Checkpoint {
 export const CHECKPOINT_FILE = 'checkpoint';
 const FIRST_LINE = /^moldau-log-checkpoint 1 ([0-9a-f]{8})$/;
 
-/** Undefined when there is none: a new store. @throws LogError CORRUPT */
+/**
+ * Returns undefined if there is no checkpoint, as in a new store.
+ * @throws LogError `CORRUPT`
+ */
 export async function readCheckpoint(disk: Disk, folder: string): Promise<Checkpoint | undefined> {
   const path = `${folder}/${CHECKPOINT_FILE}`;
   const content = await readWhole(disk, path);
@@ -87,10 +96,10 @@ export async function readCheckpoint(disk: Disk, folder: string): Promise<Checkp
   return JSON.parse(Buffer.from(content.subarray(lineEnd + 1)).toString('utf8')) as Checkpoint;
 }
 
-/** Durable once it resolves. */
+/** The checkpoint is durable when this resolves. */
 export async function writeCheckpoint(disk: Disk, folder: string, checkpoint: Checkpoint): Promise<void> {
   const body = Buffer.from(`${JSON.stringify(checkpoint)}\n`);
-  // Folders of partitions that are new: they have to be there before a checkpoint that names them is.
+  // New partition directories must be durable before a checkpoint refers to them.
   await disk.syncDirectory(folder);
   const crc = crc32c(body).toString(16).padStart(8, '0');
   await replaceWhole(

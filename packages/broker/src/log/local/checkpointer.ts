@@ -1,11 +1,12 @@
-// The work behind the commits: tails into segments (memory), segments synced and the write-ahead log freed (disk).
+// The background work after commits: flushing and checkpointing.
 //
-//   flush       when much is in no segment: the partition that waited the longest is written first, whole
-//   checkpoint  when full write-ahead files pile up: each partition that a full file still serves is settled, then the checkpoint file
-//               is replaced, then those files are free
+// - A flush writes tails to segments to free memory. It starts with the partition that has waited longest.
+// - A checkpoint frees full WAL files. It syncs every partition that still depends on them, then replaces the
+//   checkpoint file.
 //
-// Must stay true: `walSequence` of a checkpoint is not above the first frame that any partition still needs; the file is durable before a
-// write-ahead file is used again.
+// Invariants:
+// - A checkpoint's `walSequence` is never above the first frame that any partition still needs.
+// - The checkpoint file is durable before a WAL file is reused.
 import type { Disk } from '@moldau/runtime';
 
 import type { LogError } from '../partition-log.ts';
@@ -15,18 +16,18 @@ import type { LocalLogSettings } from './settings.ts';
 import type { TailMemory, TailOwner } from '../tail-memory.ts';
 import type { WalFiles } from './wal/wal-files.ts';
 
-/** Partitions settled at the same time: as many as the thread pool has threads, less one for the commits. */
+/** The size of the thread pool, less one thread for commits. */
 const SETTLE_PARALLEL = 3;
 
-/** A partition as the checkpointer sees it. */
+/** The view of a partition that the checkpointer needs. */
 export interface CheckpointMember extends TailOwner {
-  /** The first frame that its segments do not cover; 0 when they cover all. */
+  /** The first WAL frame that is not yet durable in the partition's segments, or 0 if there is none. */
   readonly dirtyFrom: number;
-  /** Writes what is durable to the segments. */
+  /** Writes the committed batches to the segments. */
   flush(): Promise<void>;
-  /** Makes that durable too; `snapshot`: with what the observer knows by now. */
+  /** Flushes and fsyncs the segments. If `snapshot` is true, also writes a producer snapshot. */
   settle(snapshot: boolean): Promise<void>;
-  /** A checkpoint that names what was settled is durable. */
+  /** Called once a checkpoint that includes the synced state is durable. */
   checkpointed(): void;
 }
 
@@ -37,19 +38,22 @@ export interface CheckpointerParts {
   readonly memory: TailMemory<CheckpointMember>;
   readonly commit: GroupCommit;
   readonly wal: WalFiles;
-  /** The newest checkpoint of every partition in the store. */
+  /** Returns the latest checkpoint entry of every partition. */
   partitions(): readonly PartitionCheckpoint[];
   writeFailed(error: unknown): LogError;
-  /** The engine has failed: a sync that failed once may succeed when tried again without having written anything. */
+  /**
+   * Returns the error if the engine has failed. A failed fsync must not be retried, because the retry can
+   * succeed without writing anything.
+   */
   failure(): LogError | undefined;
-  /** `failure`, or the disk is full: background work waits. */
+  /** Returns an error if the engine has failed or the disk is full. Background work pauses meanwhile. */
   refusal(): LogError | undefined;
 }
 
 export class Checkpointer {
   readonly #parts: CheckpointerParts;
   readonly #dirty = new Set<CheckpointMember>();
-  /** Partitions that someone wants covered, and who. */
+  /** Callers that are waiting for a checkpoint, by the partition that it must cover. */
   #wanted = new Map<
     CheckpointMember | undefined,
     { resolve: () => void; reject: (error: unknown) => void }[]
@@ -60,7 +64,7 @@ export class Checkpointer {
   #stopped = false;
   #inTime: () => boolean = () => true;
   #removed: RemovedPartition[] = [];
-  /** The partitions of the store are not those of the last checkpoint file any more. */
+  /** True if the checkpoint file is out of date, for example because a partition was removed. */
   changed = false;
 
   constructor(parts: CheckpointerParts) {
@@ -71,19 +75,19 @@ export class Checkpointer {
     this.#dirty.add(log);
   }
 
-  /** The partition is gone; frames of it that are still in the write-ahead log do not count. */
+  /** Records that a partition was removed, so that recovery ignores its remaining WAL frames. */
   forget(log: CheckpointMember, key: string): void {
     this.#dirty.delete(log);
     this.#removed.push({ key, sequence: this.#parts.commit.nextSequence });
     this.changed = true;
   }
 
-  /** Resolves once a checkpoint says which partitions are gone. */
+  /** Resolves once a checkpoint records all partition removals so far. */
   covered(): Promise<void> {
     return this.changed ? this.checkpointed(undefined) : Promise.resolve();
   }
 
-  /** To be called after each commit. */
+  /** Call after each commit. */
   committed(): void {
     if (this.#stopped) return;
     const { settings, wal, commit } = this.#parts;
@@ -93,11 +97,11 @@ export class Checkpointer {
     if (much || wal.full) this.start();
   }
 
-  /** Writes tails to segments until there is room again. */
+  /** Flushes tails to segments until the unwritten bytes are below half of `flushBytes`. */
   flush(): void {
     this.#flushing ??= this.#flush().finally(() => {
       this.#flushing = undefined;
-      // What was committed while the last piece was written has found this flush still going on.
+      // Commits during the last write could not start a new flush.
       if (!this.#stopped && this.#flushIsDue) this.flush();
     });
   }
@@ -111,7 +115,7 @@ export class Checkpointer {
     );
   }
 
-  /** Begins a checkpoint, or another one behind the one that runs. */
+  /** Starts a checkpoint, or queues one if a checkpoint is running. */
   start(): void {
     if (this.#stopped) return;
     if (this.#running !== undefined) {
@@ -131,7 +135,10 @@ export class Checkpointer {
       });
   }
 
-  /** Resolves once a checkpoint that covers all of `log` up to now is durable (of nothing in particular: any that begins now). */
+  /**
+   * Resolves once a checkpoint that covers all current data of `log` is durable. Without a log, any new
+   * checkpoint suffices.
+   */
   checkpointed(log: CheckpointMember | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
       const waiters = this.#wanted.get(log) ?? [];
@@ -141,7 +148,7 @@ export class Checkpointer {
     });
   }
 
-  /** A last checkpoint, of everything that `inTime` leaves time for; nothing runs afterwards. */
+  /** Writes the final checkpoint. Syncs partitions for as long as `inTime` returns true. */
   async finish(inTime: () => boolean): Promise<void> {
     this.#stopped = true;
     this.#inTime = inTime;
@@ -150,7 +157,7 @@ export class Checkpointer {
     await this.#run(true);
   }
 
-  /** Waits for what runs; begins nothing. */
+  /** Waits for running work and starts no more. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#flushing;
@@ -176,7 +183,7 @@ export class Checkpointer {
     this.#wanted = new Map();
     try {
       this.#refuseAfterFailure();
-      // After much went straight to segments, all of it is covered; else only what holds full files back.
+      // After many direct writes, cover all partitions. Otherwise cover only those that pin full WAL files.
       const direct = commit.directBytes >= settings.directCheckpointBytes;
       const before = direct ? commit.nextSequence : wal.sealedUpTo;
       commit.directBytes = 0;

@@ -1,10 +1,9 @@
-// Whether the disk takes writes: fine, full (tried again by the clock), or failed (for good).
+// Tracks whether the disk accepts writes.
 //
-//          NO_SPACE                     any other error of a write or sync
-//   fine ------------> full                 fine, full -------------> failed
-//        <------------      a probe finds room
+//   healthy --NO_SPACE--> full --a probe finds free space--> healthy
+//   healthy or full --any other write or fsync error--> failed
 //
-// Must stay true: nothing leads out of `failed` but a new process, which recovers by scanning.
+// Invariants: the failed state is permanent. Only a restart, with recovery, clears it.
 import { DiskError, type Clock, type Disk, type Timer } from '@moldau/runtime';
 
 import { LogError } from '../partition-log.ts';
@@ -18,7 +17,7 @@ export class DiskState {
   #refusal: LogError | undefined;
   #probe: Timer | undefined;
   #closed = false;
-  /** Called once, with the reason, when the state becomes failed. */
+  /** Called once when the disk enters the failed state. */
   onFailed: (error: LogError) => void = () => {};
   onFull: (error: LogError) => void = () => {};
   onRoom: () => void = () => {};
@@ -30,7 +29,7 @@ export class DiskState {
     this.#settings = settings;
   }
 
-  /** Why nothing may be appended; undefined when all is well. */
+  /** The reason that appends are rejected, or undefined if the disk is healthy. */
   get refusal(): LogError | undefined {
     return this.#refusal;
   }
@@ -39,10 +38,10 @@ export class DiskState {
     return this.#refusal?.code === 'FAILED';
   }
 
-  /** Judges a failed write or sync. Returns what those who wait for it are told. */
+  /** Classifies a failed write or fsync and updates the state. Returns the error to pass to waiters. */
   writeFailed(error: unknown): LogError {
     if (this.#refusal?.code === 'FAILED') return this.#refusal;
-    // Damage takes its own partition out of service; the disk may be trusted with the others.
+    // Corruption takes only the affected partition offline.
     if (error instanceof LogError && (error.code === 'NO_SPACE' || error.code === 'DAMAGED')) return error;
     if (error instanceof DiskError && error.code === 'NO_SPACE') return this.#full(error);
     const refusal = new LogError(
@@ -56,7 +55,7 @@ export class DiskState {
     return refusal;
   }
 
-  /** The last run found the disk full, and it still is. */
+  /** Enters the full state at startup. */
   beginFull(): void {
     this.#full(new DiskError('NO_SPACE', this.#folder, 'it was when the broker started'));
   }
@@ -87,7 +86,7 @@ export class DiskState {
     try {
       free = (await this.#disk.space(this.#folder)).free;
     } catch {
-      // Asked again in a while.
+      // The next probe retries.
     }
     if (this.#refusal?.code !== 'NO_SPACE') return;
     if (free >= this.#settings.diskFullReserveBytes) {

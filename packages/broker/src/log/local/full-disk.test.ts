@@ -1,4 +1,3 @@
-// A disk that was full when the process died, and still is.
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 

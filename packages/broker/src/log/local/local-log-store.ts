@@ -1,14 +1,16 @@
-// The embedded log store: all partitions of a process over one write-ahead log.
+// The log store of the local engine. All partitions of the process share one write-ahead log (WAL).
 //
-//   <folder>/
-//     checkpoint                      what is durable in the segments (checkpoint-file.ts)
-//     wal/00000001.wal ...            everything since (wal-frame.ts)
-//     <topic>-<partition>/ ...        segments (partition-files.ts)
-//     reserve                         room for the next start (space-reserve.ts)
-//     quarantine/                     copies of damaged files
+//   <directory>/
+//     checkpoint                  the durable state of all segments
+//     wal/00000001.wal ...        everything written since the checkpoint
+//     <topic>-<partition>/ ...    segments
+//     reserve                     space set aside for crash recovery
+//     quarantine/                 copies of corrupt files
 //
-// Must stay true: one store a folder (whoever opens it holds the folder's lock); nothing is written before the first append; after a failed
-// write or sync the store takes nothing any more.
+// Invariants:
+// - Only one store uses a directory. The caller holds the directory's lock.
+// - Nothing is written before the first append.
+// - After a failed write or fsync, the store rejects all appends.
 import { expiryNow, type Clock, type Disk, type Timer } from '@moldau/runtime';
 import { makeDurableDirectory } from '@moldau/runtime/small-files.ts';
 
@@ -48,28 +50,31 @@ import { TailMemory } from '../tail-memory.ts';
 import { TopicNames } from './topic-names.ts';
 import { WalFiles } from './wal/wal-files.ts';
 
-/** After the start. */
+/** The delay between startup and the background check of partition files. */
 const LOOK_OVER_AFTER_MS = 1000;
 
 export interface LocalLogOptions {
   readonly disk: Disk;
   readonly clock: Clock;
-  /** The store's own folder; made at the first write. */
+  /** The store's directory. Created if missing. */
   readonly folder: string;
   readonly settings?: Partial<LocalLogSettings>;
-  /** How compaction works; asked whenever it matters, so that changes count at once. */
+  /** Returns the log cleaner config. Called on each use, so changes take effect immediately. */
   readonly cleaner?: () => Partial<CleanerSettings>;
   readonly logger?: LogLogger;
-  /** A write or a sync failed: the broker must stop and recover by starting again. Called once. */
+  /** Called once if a write or fsync fails. The broker must stop and recover by restarting. */
   readonly onFatal: (reason: LogError) => void;
 }
 
-/** Opens the store and recovers what the last run left in the write-ahead log. @throws LogError CORRUPT, IO */
+/**
+ * Opens the store and recovers the WAL.
+ * @throws LogError `CORRUPT` or `IO`
+ */
 export async function openLocalLogStore(options: LocalLogOptions): Promise<LocalLogStore> {
   const settings = { ...DEFAULT_LOCAL_LOG_SETTINGS, ...options.settings };
   const reserve = new SpaceReserve(options.disk, options.clock, options.folder, settings);
   const recover = async () => {
-    // There before the first record: administrators ask for the space of its disk.
+    // Create the directory now, because DescribeLogDirs may query its disk before the first append.
     await makeDurableDirectory(options.disk, options.folder);
     await reserve.release();
     const recovered = await recoverStore({ ...options, settings });
@@ -97,7 +102,7 @@ export class LocalLogStore implements LogStore {
   readonly #reserve: SpaceReserve;
   readonly #checkpointer: Checkpointer;
   readonly #context: LogContext;
-  /** The newest checkpoint of each partition that is not open. */
+  /** The latest checkpoint entry of each partition that is not open. */
   readonly #stored: Map<string, PartitionCheckpoint>;
   readonly #open = new Map<string, LocalPartitionLog>();
   readonly #carried: CarriedOver | undefined;
@@ -177,22 +182,23 @@ export class LocalLogStore implements LogStore {
     });
   }
 
-  /** Producers should be held back: more is in memory than the segments have taken. */
   get pressure(): boolean {
     return this.#memory.pressure;
   }
 
-  /** Calls `listener` when `pressure` changes; returns what ends that. */
   onPressure(listener: (pressure: boolean) => void): () => void {
     return this.#memory.onPressure(listener);
   }
 
-  /** Group commits since the start. */
+  /** The number of group commits since startup. */
   get commits(): number {
     return this.#commit.count;
   }
 
-  /** Bytes in memory, for metrics: batches in the tails (not in segments yet: `unwritten`), and the read cache. */
+  /**
+   * Memory use in bytes, for metrics. `unwritten` is the part of `tails` that has not been flushed to
+   * segments.
+   */
   get memoryUse(): { readonly tails: number; readonly unwritten: number; readonly readCache: number } {
     return {
       tails: this.#memory.heldBytes,
@@ -215,7 +221,7 @@ export class LocalLogStore implements LogStore {
         await replayInto(log.state, observer);
         this.#carried?.give(key, log, observer);
       } catch (error) {
-        // Whatever cannot be read of it, the others are served.
+        // Take only this partition offline.
         log.state.takeOut(error as Error);
       }
     }
@@ -238,9 +244,10 @@ export class LocalLogStore implements LogStore {
       );
     try {
       log.close();
-      // A group in flight may hold its batches: they stay in memory until it has ended, and no later frame has any.
+      // An in-flight commit may reference the log's batches, so wait for it. Later commits will not include
+      // the log.
       while (log.tail.taken > log.tail.durable && !this.#disk.failed) await this.#commit.next();
-      // Nothing takes what is left of it any more: whoever waits for that is told so now, or never.
+      // The remaining batches will never be committed, so fail their waiters now.
       log.discard(new LogError('CLOSED', `The log ${log.state.folder} is removed.`));
       await log.detach();
       log.release();
@@ -254,8 +261,8 @@ export class LocalLogStore implements LogStore {
       this.#names.give(id);
     }
     this.#checkpointer.forget(log, key);
-    // Frames of it may still be in the write-ahead log: the empty folder says that they do not count until a checkpoint does.
-    // What cannot be removed now goes at the next start.
+    // The WAL may still have frames of this partition. Until a checkpoint records the removal, an empty
+    // marker directory makes recovery ignore them. If deleting the marker fails, the next startup deletes it.
     this.#checkpointer
       .covered()
       .then(() => this.#options.disk.removeTree(`${this.#options.folder}/${removedFolderName(id)}`))
@@ -282,7 +289,7 @@ export class LocalLogStore implements LogStore {
     this.#lookOver?.cancel();
     this.#disk.close();
     while (!this.#commit.idle && !this.#disk.failed) await this.#commit.next();
-    // For frames that there is no time to bring into segments.
+    // Confirm the last frame as durable, in case there is no time to flush it to segments.
     await this.#commit.mark();
     this.#commit.stop();
     for (const log of this.#open.values()) log.close();
@@ -293,7 +300,7 @@ export class LocalLogStore implements LogStore {
       const end = this.#options.clock.monotonic() + this.#settings.closeBudgetMs;
       const inTime = (): boolean => this.#options.clock.monotonic() < end;
       await this.#checkpointer.finish(inTime);
-      // What is missing in an index file is made again from the segment.
+      // Missing index entries are rebuilt from the segment later.
       for (const log of this.#open.values()) if (inTime()) await log.writeAllIndexes();
     }
     await this.#reserve.close();
@@ -367,7 +374,10 @@ export class LocalLogStore implements LogStore {
     });
   }
 
-  /** A start looks at no partition that has nothing to recover: what is missing of them is found once all are served. */
+  /**
+   * Startup skips partitions that need no recovery. Check their files in the background once the broker is
+   * serving.
+   */
   #lookOverSoon(): void {
     this.#lookOver = this.#options.clock.setTimer(LOOK_OVER_AFTER_MS, () => void this.#lookOverAll());
   }

@@ -1,4 +1,4 @@
-// What all logs of one store share.
+// The components shared by all logs of a local store.
 import type { Clock, Disk } from '@moldau/runtime';
 
 import type { LogLogger } from '../log-logger.ts';
@@ -11,7 +11,7 @@ import type { ReadCache } from './segment/read-cache.ts';
 import type { LocalLogSettings } from './settings.ts';
 import type { TailMemory } from '../tail-memory.ts';
 
-/** A log as commits and checkpoints know it. */
+/** The view of a log that commits and checkpoints need. */
 export type LogMember = CommitMember & CheckpointMember;
 
 export interface LogContext {
@@ -23,20 +23,20 @@ export interface LogContext {
   readonly memory: TailMemory<CheckpointMember>;
   readonly cache: ReadCache;
   readonly commit: {
-    /** Puts what the partition has into the next group commit. */
+    /** Adds the partition's pending batches to the next group commit. */
     add(member: CommitMember): void;
-    /** The next frame to become durable. */
+    /** The sequence number of the next frame to become durable. */
     readonly nextSequence: number;
   };
   readonly logger: LogLogger | undefined;
-  /** How compaction works, as it is set now. */
+  /** Returns the current log cleaner config. */
   cleaner(): CleanerSettings;
-  /** Why appends are refused at present: the disk is full, or the engine has failed. */
+  /** Returns an error if appends must be rejected because the disk is full or the engine has failed. */
   refusal(): LogError | undefined;
-  /** The partition has something that no checkpoint covers. */
+  /** Records that the partition has data that no checkpoint covers. */
   dirty(log: CheckpointMember): void;
-  /** Resolves once a checkpoint that covers all of `log` up to now is durable. */
+  /** Resolves once a checkpoint that covers all current data of `log` is durable. */
   checkpointed(log: CheckpointMember): Promise<void>;
-  /** Something failed while writing in the background: decides between waiting for space and giving up. */
+  /** Reports a failed background write. The store then either waits for disk space or fails. */
   writeFailed(error: unknown): LogError;
 }

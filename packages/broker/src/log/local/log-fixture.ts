@@ -1,4 +1,4 @@
-// For tests: a store on the simulated disk and clock.
+// A local log store on a simulated disk and clock, for tests.
 import type { Disk, DiskFile } from '@moldau/runtime';
 import { SimulatedDisk } from '@moldau/runtime/simulated/simulated-disk.ts';
 import { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
@@ -30,9 +30,9 @@ export class LogWorld {
   disk: SimulatedDisk;
   store!: LocalLogStore;
   readonly calls: string[] = [];
-  /** Called before each call of the disk. */
+  /** Called before each disk operation. */
   onCall: () => void = () => {};
-  /** Log lines. */
+  /** Logged messages. */
   readonly warnings: string[] = [];
   readonly errors: string[] = [];
   cleaner: Partial<CleanerSettings>;
@@ -87,19 +87,19 @@ export class LogWorld {
     return this.scheduler.run(work);
   }
 
-  /** Lets everything that is due within a millisecond or two happen: a commit, say. */
+  /** Advances simulated time. The default is enough for one commit. */
   settle(ms = 4): Promise<void> {
     return this.scheduler.runFor(ms);
   }
 
-  /** The power goes, and comes back: the next store is on what survived. */
+  /** Simulates a power failure and reopens the store on the surviving data. */
   async powerCut(): Promise<void> {
     this.disk.powerCut();
     this.disk = this.disk.restart();
     await this.openStore();
   }
 
-  /** The process is killed, and started again. */
+  /** Simulates killing the process and reopens the store. */
   async kill(): Promise<void> {
     this.disk.processCrash();
     this.disk = this.disk.restart();
@@ -113,7 +113,7 @@ export class LogWorld {
     await this.openStore();
   }
 
-  /** How often a call was made since the last time this was asked. */
+  /** Counts the recorded disk operations that start with `call`. */
   count(call: string): number {
     return this.calls.filter((made) => made.startsWith(call)).length;
   }
@@ -139,7 +139,7 @@ export class LogWorld {
   }
 }
 
-/** A disk that writes down the calls that make things durable. */
+/** Wraps a disk to record every operation. */
 function recording(disk: Disk, called: (call: string) => void): Disk {
   return new Proxy(disk, {
     get(target, property) {

@@ -1,4 +1,4 @@
-// What a start finds after the last run ended well, badly, or with damage.
+// Recovery after a clean shutdown, a crash or corruption.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
@@ -112,7 +112,7 @@ describe('a start', () => {
     }
     assert.equal(files.size, 1, 'what an earlier start has written is gone');
     assert.equal((await world.run(world.store.stored())).length, partitions);
-    // Some are opened and written to; a checkpoint that needs no more of them must not forget the others.
+    // Open and write to some partitions. Their checkpoint must not drop the data of the unopened ones.
     for (let i = 0; i < 10; i++) {
       const log = await world.open(i);
       assert.equal(world.witnesses[i]!.events.filter((event) => event.startsWith('replay')).length, 2);
@@ -190,7 +190,7 @@ describe('a start', () => {
 });
 
 describe('damage to the write-ahead log', () => {
-  /** Two frames of ten batches; the second is durable beyond doubt when the store has been idle. */
+  /** Writes two frames of ten batches. If `idle` is true, the second frame is also confirmed as durable. */
   async function twoFrames(idle: boolean): Promise<LogWorld> {
     const world = await LogWorld.start({ idleMarkMs: 10 });
     const log = await world.open();

@@ -1,55 +1,72 @@
-// What can be set about the embedded log, with the defaults and why they are what they are. Bytes and milliseconds throughout.
+// Tuning options of the local engine and their defaults. Sizes are in bytes and times in milliseconds.
 
-/** `fsync`: a batch counts once it survives a power cut. `os`: once the operating system has it (survives a killed process). */
+/**
+ * When a batch is acknowledged. `fsync`: once it would survive a power failure. `os`: once the operating
+ * system has it, which survives only a process crash.
+ */
 export type Durability = 'fsync' | 'os';
 
 export interface LocalLogSettings {
   readonly durability: Durability;
-  /** Size of one write-ahead log file, pre-allocated before its first use. A frame larger than this gets a file of its own size. */
+  /** The size of a preallocated WAL file. A larger frame gets a file of its own size. */
   readonly walFileBytes: number;
-  /** Commits wait for the checkpoint once this much of the write-ahead log is still needed. */
+  /** Commits wait for a checkpoint once this much of the WAL is still needed. */
   readonly walMaxBytes: number;
-  /** The checkpoint starts once this much of the write-ahead log lies in full files. */
+  /** A checkpoint starts once the full WAL files reach this size. */
   readonly walCheckpointBytes: number;
-  /** Bytes of free write-ahead log files kept for the next run at a clean stop. */
+  /** The total size of the free WAL files that a clean shutdown keeps for reuse. */
   readonly walKeptBytes: number;
-  /** A commit takes what waits, but not more than this (a single append is never split). */
+  /** The maximum size of a group commit. A single append is never split. */
   readonly commitMaxBytes: number;
-  /** Batches kept in memory, of all partitions: those not yet in a segment, and behind them the newest for readers at the tail. */
+  /**
+   * Limit on the batches in memory, across all partitions. This covers unwritten batches and recent batches
+   * cached for consumers.
+   */
   readonly tailMaxBytes: number;
-  /** Writing tails to segments begins once this much of them is in no segment yet. */
+  /** Tails are flushed to segments once the unwritten bytes exceed this value. */
   readonly flushBytes: number;
-  /** `pressure` is on while more than this is in memory and in no segment; it goes off at half of it. */
+  /** Backpressure starts when the unwritten bytes exceed this value and stops at half of it. */
   readonly pressureBytes: number;
-  /** Appends are refused (NO_SPACE) beyond this: the last line of defence, for callers which ignore `pressure`. */
+  /**
+   * Appends fail with NO_SPACE when the unwritten bytes exceed this value. Protects against callers that
+   * ignore `pressure`.
+   */
   readonly unwrittenMaxBytes: number;
-  /** A commit of at least this many bytes per partition goes straight to the segments. */
+  /** A commit with at least this many bytes per partition is written directly to the segments. */
   readonly directMinBytes: number;
-  /** ... if it touches at most this many partitions. 0 turns the way off. */
+  /** Direct writes are used only for commits with at most this many partitions. 0 disables them. */
   readonly directMaxPartitions: number;
-  /** A checkpoint begins after so many bytes on that way: a start after a crash reads them once. */
+  /**
+   * A checkpoint starts after this many directly written bytes, because crash recovery has to reread them.
+   */
   readonly directCheckpointBytes: number;
-  /** A commit that is followed by none is recorded as durable after this long, so that later damage to it is told from a torn write. */
+  /**
+   * After this much idle time, the last commit is confirmed as durable. Recovery can then distinguish
+   * corruption from a torn write.
+   */
   readonly idleMarkMs: number;
-  /** After a crash, a start brings so many partitions into segments; where more have something in the write-ahead log, it stays there. */
+  /**
+   * Crash recovery flushes at most this many partitions to segments. If more are affected, their batches stay
+   * in the WAL.
+   */
   readonly settledAtStart: number;
-  /** An orderly stop spends at most so long on bringing batches into segments; what is left stays in the write-ahead log for the next start. */
+  /** The maximum time that shutdown spends flushing. Unflushed batches stay in the WAL. */
   readonly closeBudgetMs: number;
-  /** Memory for what was read from segments. */
+  /** The size of the read cache. */
   readonly readCacheBytes: number;
-  /** How much is read from a segment at a time, at least. */
+  /** The minimum size of a segment read. */
   readonly readAheadBytes: number;
-  /** Checks the CRC of every batch that is read from a segment. */
+  /** Whether to verify the CRC of every batch read from a segment. */
   readonly verifyReads: boolean;
-  /** Segment files open at a time. */
+  /** The maximum number of open segment files. */
   readonly maxOpenFiles: number;
   /** `log.retention.check.interval.ms`. */
   readonly retentionCheckIntervalMs: number;
-  /** While the disk is full: how often to look whether it still is. */
+  /** How often to check for free space while the disk is full. */
   readonly diskFullProbeMs: number;
-  /** Free space that ends the state of being full. */
+  /** The free space needed to accept appends again after the disk was full. */
   readonly diskFullReserveBytes: number;
-  /** Space that is kept for the next start: twice what producers may have in no segment. */
+  /** The disk space set aside for crash recovery. The default is twice `pressureBytes`. */
   readonly reserveBytes: number;
 }
 

@@ -1,18 +1,20 @@
-// Room on the disk for the next start. What was acknowledged lies in the write-ahead log and may need new space in the segments: after a crash on a full disk
-// there is none, and the broker could not even serve reads.
+// Reserves disk space for crash recovery. Recovery copies acknowledged batches from the WAL into segments. On
+// a full disk that would fail, and the broker could not even serve reads.
 //
-//     <folder>/reserve    bytes that nobody needs; made soon after the first commit, removed by a start that finds the disk full
+// The file `<directory>/reserve` is created soon after the first commit. Startup deletes it if the disk is
+// full.
 //
-// Must stay true: without it nothing is appended while the disk is nearly full (`isMissed`), so that there is never more to recover than there is room for.
+// Invariants: without the reserve, a nearly full disk accepts no appends (`isMissingOnFullDisk`). Recovery
+// therefore never needs more space than is available.
 import type { Clock, Disk, Timer } from '@moldau/runtime';
 
 import type { LocalLogSettings } from './settings.ts';
 
-/** A start, and the first seconds of whoever measures, have the disk for themselves. */
+/** Delays the allocation, so that it does not compete with startup or the start of a benchmark. */
 const MAKE_AFTER_MS = 5000;
-/** It grows by so much at a time ... */
+/** The file grows by this much per step. */
 const STEP_BYTES = 1024 * 1024;
-/** ... and leaves the disk to producers in between. */
+/** The pause between steps, which leaves the disk to producers. */
 const STEP_PAUSE_MS = 250;
 
 export class SpaceReserve {
@@ -24,7 +26,7 @@ export class SpaceReserve {
   #timer: Timer | undefined;
   #growing: Promise<void> | undefined;
   #closed = false;
-  /** It is there, or on its way. */
+  /** True if the reserve exists or is being created. */
   #kept = false;
 
   constructor(disk: Disk, clock: Clock, folder: string, settings: LocalLogSettings) {
@@ -35,20 +37,20 @@ export class SpaceReserve {
     this.#settings = settings;
   }
 
-  /** Before a recovery: makes room if there is little. */
+  /** Call before recovery. Deletes the reserve if free space is low. */
   async release(): Promise<void> {
     const { free } = await this.#disk.space(this.#folder);
     if (free >= this.#settings.reserveBytes) return;
     for (const path of [this.#path, this.#aside]) await this.#disk.remove(path);
   }
 
-  /** After a recovery: there is no reserve, and little room to make one. */
+  /** Call after recovery. Returns true if there is no reserve and too little space to create one. */
   async isMissed(): Promise<boolean> {
     this.#kept = await this.#disk.exists(this.#path);
     return !this.#kept && (await this.#disk.space(this.#folder)).free < this.#settings.diskFullReserveBytes;
   }
 
-  /** To be called when something was appended. */
+  /** Call after each commit. Starts creating the reserve if necessary. */
   keep(): void {
     if (this.#kept || this.#settings.reserveBytes === 0) return;
     this.#kept = true;
@@ -65,7 +67,7 @@ export class SpaceReserve {
     if (this.#closed) return;
     this.#timer = this.#clock.setTimer(afterMs, () => {
       this.#growing = this.#grow(size).catch(async () => {
-        // No room, or a disk about to fail: what there is of it belongs to records, and the next append tries again.
+        // The disk is full or failing. Leave the space to records, and retry after the next commit.
         await this.#disk.remove(this.#aside).catch(() => {});
         this.#kept = false;
       });

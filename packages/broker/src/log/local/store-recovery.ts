@@ -1,13 +1,15 @@
-// What a start does before any partition is opened: reads the checkpoint, then puts the frames of the write-ahead log that it does not
-// cover into the segments, where an orderly end would have put them; those of very many partitions into one new frame (carried-over.ts). Nothing
-// is opened, read or written for the other partitions.
+// Startup recovery. Reads the checkpoint, then replays the later WAL frames into the segments. If many
+// partitions are affected, their batches are carried over into one new frame instead. Partitions without WAL
+// frames are not touched.
 //
-//   checkpoint: segments are durable up to here        write-ahead log
+//   checkpoint: segments are durable up to here        WAL
 //   [segment ........................|...garbage?]     [frame][frame][frame]torn
-//                                    ^ cut, then written again from the frames
+//                                    ^ truncated, then rewritten from the frames
 //
-// Must stay true: the write-ahead log stays as it is until a checkpoint covers what was recovered, so a crash in here only means doing it
-// again; frames of a removed partition are not taken for those of a namesake.
+// Invariants:
+// - The WAL is unchanged until a checkpoint covers the recovered data, so recovery can be repeated after a
+//   crash.
+// - Frames of a removed partition are never applied to a recreated partition with the same name.
 import type { Clock, Disk } from '@moldau/runtime';
 
 import { batchMaxTimestamp } from '@moldau/protocol/records/batch-header.ts';
@@ -37,22 +39,22 @@ import { WAL_FOLDER, type WalFile } from './wal/wal-files.ts';
 import type { FrameSection } from './wal/wal-frame.ts';
 import { scanWal, type ScannedFrame, type SegmentSection } from './wal/wal-scan.ts';
 
-/** Partitions that are brought into segments at the same time: a crash may leave something of each, and most of what one costs is waiting. */
+/** Flushing is mostly waiting for the disk, so several partitions are flushed concurrently. */
 const WRITTEN_AT_ONCE = 16;
 
 export interface RecoveredStore {
   readonly partitions: Map<string, PartitionCheckpoint>;
-  /** Write-ahead files that are free. */
+  /** WAL files that are free for reuse. */
   readonly files: WalFile[];
-  /** Those that are not: they have what was carried over. */
+  /** WAL files that hold carried-over batches. */
   readonly sealed: WalFile[];
   readonly carried: CarriedOver | undefined;
   readonly nextSequence: number;
   readonly nextEpoch: number;
   readonly nextFileNumber: number;
-  /** Frames that were put into segments. */
+  /** The number of frames replayed. */
   readonly frames: number;
-  /** A write that never ended was cut off. */
+  /** True if a torn write was truncated. */
   readonly torn: boolean;
 }
 
@@ -63,7 +65,7 @@ export interface RecoveryOptions {
   readonly settings: LocalLogSettings;
 }
 
-/** Settings of a log whose topic's are not known yet: nothing in them changes what recovery does. */
+/** The config used before the topic's config is known. No value in it affects recovery. */
 export const NO_CONFIG: LogConfig = {
   segmentBytes: Infinity,
   segmentMs: Infinity,
@@ -85,7 +87,7 @@ export function partitionKey(id: PartitionId): string {
   return `${id.topicId}-${id.partition}`;
 }
 
-/** @throws LogError CORRUPT with nothing changed; DiskError */
+/** @throws DiskError, or LogError `CORRUPT`, in which case nothing was changed */
 export async function recoverStore(options: RecoveryOptions): Promise<RecoveredStore> {
   const { disk, folder } = options;
   const checkpoint = await readCheckpoint(disk, folder);
@@ -136,7 +138,7 @@ export async function recoverStore(options: RecoveryOptions): Promise<RecoveredS
   };
 }
 
-/** What an earlier start has carried over lies in a file of its own size, which nobody would use again. */
+/** Deletes undersized files, such as an earlier carry-over file, because they would never be reused. */
 async function withoutSmall(disk: Disk, files: readonly WalFile[], leastBytes: number): Promise<WalFile[]> {
   for (const { capacity, file, path } of files) {
     if (capacity >= leastBytes) continue;
@@ -152,16 +154,16 @@ class StoreRecovery {
   readonly #options: RecoveryOptions;
   readonly #removed: ReadonlySet<string>;
   readonly #logs = new Map<string, LocalPartitionLog>();
-  /** Those with batches that may be in memory only. */
+  /** Logs with batches that may not have been flushed. */
   readonly #unwritten = new Set<LocalPartitionLog>();
-  /** Those of which frames tell more than batches. */
+  /** Logs with frame sections other than batches. */
   readonly #changed = new Set<LocalPartitionLog>();
   readonly #context: LogContext;
-  /** What the last frame says is in segments: no later frame says that its sync succeeded. */
+  /** The direct writes of the last frame. No later frame confirms that their fsync succeeded. */
   #lastSections: { readonly log: LocalPartitionLog; readonly section: SegmentSection }[] = [];
-  /** Why what they say is in a segment is lost. */
+  /** Direct writes whose data is lost, with the reason. */
   readonly #lost = new Map<SegmentSection, string>();
-  /** Of the batches in segments that have been checked and not yet taken. */
+  /** The max timestamps of directly written batches that have been verified but not yet applied. */
   readonly #timestamps = new Map<SegmentSection, number[]>();
 
   constructor(
@@ -219,11 +221,14 @@ class StoreRecovery {
     this.#unwritten.clear();
   }
 
-  /** Whether the batches that a frame says are in a segment are there. */
+  /**
+   * Verifies that directly written batches are in their segment. Returns a description of the problem, or
+   * undefined.
+   */
   async checkSegment(section: SegmentSection, id: PartitionId | undefined): Promise<string | undefined> {
     if (id === undefined) return `partition ${section.number} is not defined`;
     if (this.#removed.has(partitionKey(id))) return undefined;
-    // A checkpoint has it, and since then compaction may have replaced the segment.
+    // A checkpoint covers these batches, and compaction may have replaced the segment since.
     const covered = this.partitions.get(partitionKey(id))?.endOffset ?? 0;
     if (section.batches.every((batch) => batch.lastOffset < covered)) return undefined;
     const path = `${this.#options.folder}/${partitionFolderName(id)}/${offsetName(section.segmentBase)}.log`;
@@ -247,12 +252,14 @@ class StoreRecovery {
     return undefined;
   }
 
-  /** What a frame says is in a segment is not there, and it had been acknowledged. */
+  /** Records that an acknowledged direct write is missing from its segment. */
   segmentLost(section: SegmentSection, reason: string): void {
     this.#lost.set(section, reason);
   }
 
-  /** Brings what was taken into segments; returns the logs of which it lies in memory only, and has to be carried over. */
+  /**
+   * Flushes the replayed batches to segments. Returns the logs whose batches must be carried over instead.
+   */
   async finish(): Promise<ReadonlyMap<string, LocalPartitionLog>> {
     for (const { log, section } of this.#lastSections)
       if (log.damage === undefined) await rewriteSegment(log.state, section);
@@ -270,7 +277,7 @@ class StoreRecovery {
     return carried;
   }
 
-  /** Whether its last checkpoint and the batches in memory are all there is to know. */
+  /** Returns true if the log's state consists only of its checkpoint and its in-memory batches. */
   #mayBeCarried(log: LocalPartitionLog): boolean {
     const { tail } = log;
     return log.damage === undefined && !this.#changed.has(log) && tail.written === 0 && tail.end > 0;
@@ -354,7 +361,10 @@ export function emptyCheckpoint(id: PartitionId): PartitionCheckpoint {
   };
 }
 
-/** Partitions that were removed by a run which did not live to say so in a checkpoint: key and folder. */
+/**
+ * Finds partitions whose removal was not checkpointed before a crash. Maps each partition key to its marker
+ * directory.
+ */
 async function removedPartitions(disk: Disk, folder: string): Promise<Map<string, string>> {
   const removed = new Map<string, string>();
   if (!(await disk.exists(folder))) return removed;

@@ -4,7 +4,7 @@ import { TopicNames } from './topic-names.ts';
 
 const id = (topicId: string, partition = 0, topic = 't') => ({ topic, topicId, partition });
 
-/** How often others had to be looked for. */
+/** Registers the partitions and returns the number of cleanups triggered. */
 function looksOf(names: TopicNames, ids: readonly ReturnType<typeof id>[]): number {
   let looks = 0;
   for (const each of ids)

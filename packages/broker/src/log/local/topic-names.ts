@@ -1,12 +1,12 @@
-// Whose partitions lie under the name of a topic. A folder is named by topic and partition, so one that is created anew needs those of the earlier topic
-// gone: they are, unless a topic was removed while nobody was there to say so. To know that by name keeps the price of opening a partition the same
-// however many there are.
+// Tracks which topic ID owns each topic name on disk. Directories are named `<topic>-<partition>`, so
+// leftovers of a deleted topic must be removed before a new topic with that name is opened. This index makes
+// the check O(1) per opened partition.
 import type { PartitionId } from '../partition-log.ts';
 
 interface Owner {
-  /** Undefined: there may be partitions of several. */
+  /** Undefined if partitions of several topic IDs may exist. */
   readonly topicId: string | undefined;
-  /** Resolves when there are no others any more. */
+  /** Resolves once the partitions of other topic IDs have been removed. */
   readonly alone: Promise<void>;
   readonly partitions: Set<number>;
 }
@@ -23,7 +23,10 @@ export class TopicNames {
     }
   }
 
-  /** A partition of the topic is opened. @param removeOthers called once when there may be partitions of another */
+  /**
+   * Registers a partition that is being opened.
+   * @param removeOthers called once if partitions of another topic ID may exist
+   */
   take(id: PartitionId, removeOthers: () => Promise<void>): Promise<void> {
     const known = this.#owners.get(id.topic);
     if (known?.topicId === id.topicId) {
@@ -32,12 +35,12 @@ export class TopicNames {
     }
     const alone = known === undefined ? DONE : removeOthers();
     this.#set(id, id.topicId, alone);
-    // Whoever comes next tries again.
+    // If the removal fails, the next call retries it.
     alone.catch(() => this.#set(id, undefined));
     return alone;
   }
 
-  /** A partition is removed. */
+  /** Unregisters a removed partition. */
   give({ topic, topicId, partition }: PartitionId): void {
     const known = this.#owners.get(topic);
     if (known?.topicId !== topicId) return;

@@ -143,7 +143,7 @@ describe('recovery of the local metadata store', () => {
           if (i < rounds - 1) {
             await Promise.all(answers);
           } else {
-            // The last group is somewhere on its way when the power goes.
+            // The last group is still in flight at the crash.
             for (let steps = random.integer(12); steps > 0; steps -= 1) {
               await Promise.resolve();
             }

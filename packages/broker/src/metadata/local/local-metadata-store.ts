@@ -1,19 +1,24 @@
-// The metadata of an embedded cluster: one log on the local disk, written by one process.
+// The metadata store of the local engine: one log on disk with a single writer.
 //
-//   propose --queue--> [ decide, decide, decide ] --one frame--> write, sync --> next image --> subscribers --> answers
-//                       each on the image of the one before
+//   propose --queue--> [ decide, decide, decide ] --one frame--> write, sync
+//                                                   --> next image --> subscribers --> responses
 //
-// Proposals that arrive while a group is being written form the next group, so the price of a sync is shared. A refusal (an answer
-// without changes) waits too when changes of its group made it refuse: nobody learns of what is not durable.
+// Proposals that arrive during a write form the next group commit and share one fsync. Each is evaluated
+// against the image of the one before. A response without changes also waits for its group, because it may
+// depend on changes that are not yet durable.
 //
-// When the log has outgrown its snapshot, the image is written to a new file (see metadata-file.ts) and the log goes on there. The
-// file before it is kept until the next time; older ones are removed.
+// When the log outgrows its snapshot, the image is written to a new file (metadata-file.ts) and the log
+// continues there. The previous file is kept as a fallback, and older ones are deleted.
 //
-//   the file would outgrow `maxBytes` -> first what no longer counts is left out, by a new file; then whatever adds to the metadata fails with FULL
-//   a write finds the disk full   -> the group fails with UNAVAILABLE, the image stays; the next group overwrites what was half written
-//   a sync fails, or any I/O error -> what the disk holds is unknown: UNAVAILABLE for ever, `onFatal` is called once
+// Failures:
+// - If the file would exceed `maxBytes`, it is first compacted into a new file. If that is not enough,
+//   changes that add metadata fail with FULL.
+// - If a write finds the disk full, the group fails with UNAVAILABLE and the image is unchanged. The next
+//   group overwrites the partial write.
+// - After a failed fsync or any other I/O error, the disk contents are unknown. All further proposals fail
+//   with UNAVAILABLE, and `onFatal` is called once.
 //
-// Must stay true: `image` and everything told to subscribers and proposers is durable.
+// Invariant: `image` and everything reported to subscribers and proposers is durable.
 import { DiskError } from '@moldau/runtime';
 import { makeDurableDirectory } from '@moldau/runtime/small-files.ts';
 import type { Disk, DiskFile } from '@moldau/runtime';
@@ -32,7 +37,7 @@ import {
 } from './metadata-file.ts';
 import { encodeFrame } from './metadata-frame.ts';
 
-/** Where the store says what an operator should know. A pino logger fits. */
+/** The subset of a pino logger that this module uses. */
 export interface MetadataLogger {
   info(details: object, message: string): void;
   warn(details: object, message: string): void;
@@ -40,20 +45,27 @@ export interface MetadataLogger {
 
 export interface LocalMetadataStoreOptions {
   readonly disk: Disk;
-  /** The folder of the metadata log; made if it is missing. The caller holds the lock of the data folder. */
+  /** The directory of the metadata log, created if missing. The caller must hold the data directory lock. */
   readonly folder: string;
   readonly logger?: MetadataLogger;
-  /** Called once when the store can never again make a change durable: the process should stop and recover. */
+  /** Called once if changes can no longer be made durable. The process should exit and recover. */
   readonly onFatal?: (error: Error) => void;
-  /** A new snapshot is made once the changes behind the last are larger than it and than this many bytes. Default 1 MiB. */
+  /**
+   * A new snapshot is taken once the changes after the last one exceed both its size and this value. Default:
+   * 1 MiB.
+   */
   readonly snapshotAfterBytes?: number;
-  /** Beyond this clients cannot add to the metadata: all of it lies in memory, and is read at the start. Default 64 MiB. */
+  /**
+   * The size beyond which clients cannot add metadata. All metadata is held in memory and read at startup.
+   * Default: 64 MiB.
+   */
   readonly maxBytes?: number;
 }
 
 /**
- * Opens the log in `folder` and recovers the image; an empty folder begins with the empty image.
- * @throws MetadataError `CORRUPT`: what is stored cannot be read, nothing was changed; DiskError when the disk cannot be used
+ * Opens the log in `directory` and recovers the image. An empty directory yields the empty image.
+ * @throws MetadataError `CORRUPT` if the log is unreadable; nothing is changed
+ * @throws DiskError on an I/O error
  */
 export async function openLocalMetadataStore(options: LocalMetadataStoreOptions): Promise<MetadataStore> {
   const { disk, folder, logger } = options;
@@ -80,8 +92,9 @@ export async function openLocalMetadataStore(options: LocalMetadataStoreOptions)
     }
     const { unproven } = recovered;
     if (unproven !== undefined) await file.write([unproven.bytes], unproven.position);
-    // What was read may still be in the page cache alone (a process killed between write and sync): nobody may see it before it is durable.
-    // The same holds for the names: of two files, the newest must be the one that the next recovery finds.
+    // After a crash between write and fsync, the recovered data may exist only in the page cache. Sync it
+    // before anyone can observe it. Sync the directory too, so that the next recovery finds the same newest
+    // file.
     await file.sync();
     await disk.syncDirectory(folder);
     for (const name of unfinished) {
@@ -158,9 +171,9 @@ class LocalMetadataStore implements MetadataStore {
     await this.#file.close();
   }
 
-  /** Commits groups until nobody waits. Never rejects. */
+  /** Commits groups until the queue is empty. Never rejects. */
   async #run(): Promise<void> {
-    // The proposals of this turn of the event loop belong together.
+    // Wait one microtask, so that proposals made together form one group.
     await Promise.resolve();
     while (this.#queue.length > 0) {
       const group = this.#queue;
@@ -202,7 +215,10 @@ class LocalMetadataStore implements MetadataStore {
     else for (const proposal of tooMuch) proposal.fail(fullError());
   }
 
-  /** Makes room, if a good part of the file may be what no longer counts. Whether it did. */
+  /**
+   * Rolls to a new snapshot if a significant part of the file may be obsolete. Returns true if that freed
+   * space.
+   */
   async #leaveOutTheOld(): Promise<boolean> {
     const before = this.#end;
     if (before - this.#snapshotEnd < Math.max(this.#snapshotAfterBytes, this.#snapshotEnd / 8)) return false;
@@ -218,13 +234,14 @@ class LocalMetadataStore implements MetadataStore {
       throw new SyncFailure(error);
     }
     this.#end += frame.length;
-    // Not synced, and no harm when it fails: it only helps to tell a damaged frame from an unfinished one.
+    // The mark is not synced and may fail harmlessly. It only helps recovery distinguish a corrupt frame from
+    // a torn write.
     await this.#file
       .write([encodeFrame('mark', version, new Uint8Array())], this.#end)
       .catch(() => undefined);
   }
 
-  /** Goes on in a new file that begins with the image of now. */
+  /** Continues the log in a new file that starts with a snapshot of the current image. */
   async #roll(): Promise<void> {
     const { disk, folder, logger } = this.#options;
     const before = this.#file;
@@ -246,7 +263,7 @@ class LocalMetadataStore implements MetadataStore {
         this.#snapshotAt = this.#end + this.#snapshotAfterBytes;
         return;
       }
-      // Which of the two files a restart would find is unknown now, so neither may be written.
+      // It is now unknown which of the two files a restart would find, so neither may be written.
       this.#die(error);
       return;
     }
@@ -271,7 +288,7 @@ class LocalMetadataStore implements MetadataStore {
     );
   }
 
-  /** What a failed group is told. Anything but a full disk ends the store. */
+  /** Returns the error for a failed group. Any error other than a full disk is fatal. */
   #failure(error: unknown): MetadataError {
     if (error instanceof DiskError && error.code === 'NO_SPACE') {
       return new MetadataError(
@@ -300,7 +317,7 @@ class LocalMetadataStore implements MetadataStore {
   }
 }
 
-/** Marks a failed sync, which is fatal whatever the code of the error within. */
+/** Wraps an fsync error, which is fatal regardless of its code. */
 class SyncFailure extends Error {
   constructor(cause: unknown) {
     super('sync failed', { cause });

@@ -1,14 +1,17 @@
-// One file of the metadata log: a snapshot, then the changes since, one frame a group commit.
+// One file of the metadata log: a snapshot followed by changes, one frame per group commit.
 //
 //   [file header][snapshot @40][changes @43][changes @44][mark @44]
-//    \__________ made aside, __________/     \_ one write and one sync each; the mark is written behind them without a sync
-//       then renamed into place                  and overwritten by the next frame
 //
-// Recovery: only one frame is ever on its way to the disk, so an invalid frame is the end of the log unless anything valid
-// stands behind it, a later frame or a mark: that proves it was durable once, and then it is corruption. The mark is what tells a
-// damaged last frame from one that was never finished.
+// The header and snapshot are written to a temporary file that is then renamed. Each changes frame takes one
+// write and one fsync. A mark is written after it without an fsync, and the next frame overwrites that mark.
 //
-// Must stay true: nothing durable is cut, the file is not touched before it has been read to its end without finding corruption.
+// Recovery: at most one frame is in flight, so an invalid frame is a torn write at the end of the log, unless
+// a valid frame or mark follows it. In that case the invalid frame was once durable, and the file is corrupt.
+// The mark therefore distinguishes a corrupt last frame from a torn one.
+//
+// Invariants:
+// - Durable data is never truncated.
+// - The file is not modified until it has been read completely without finding corruption.
 import type { Disk, DiskFile } from '@moldau/runtime';
 import type { MetadataChange } from '../../image/change.ts';
 import type { MetadataImage } from '../../image/image.ts';
@@ -29,12 +32,12 @@ import {
 const NAME = /^(\d{20})\.metadata$/;
 const ASIDE_SUFFIX = '.new';
 
-/** The file's name: the version of the image its snapshot holds, so that names sort by age. */
+/** A file is named after the version of its snapshot, so names sort by age. */
 export function metadataFileName(version: number): string {
   return `${String(version).padStart(20, '0')}.metadata`;
 }
 
-/** The names of the folder's metadata files, newest first, and those left behind half made. */
+/** Lists the metadata files, newest first, and any leftover temporary files. */
 export async function listMetadataFiles(
   disk: Disk,
   folder: string,
@@ -51,20 +54,23 @@ export async function listMetadataFiles(
 
 export interface RecoveredFile {
   readonly image: MetadataImage;
-  /** Where the next frame goes. */
+  /** The position for the next frame. */
   readonly end: number;
-  /** Where the snapshot ends. */
+  /** The end position of the snapshot. */
   readonly snapshotEnd: number;
-  /** Bytes behind `end` (and behind a mark there) that were never durable: to be cut. */
+  /** Number of trailing bytes, after `end` and any mark, that were never durable and must be truncated. */
   readonly torn: number;
   /**
-   * The last frame, when nothing proves that it is durable: its sync may have failed, and then the page cache shows bytes that the device does not have
-   * and that no later sync writes. They have to be written again.
+   * The last frame, if no mark proves it durable. Its fsync may have failed, in which case the page cache
+   * holds bytes that are not on the device and that no later fsync will write. The caller must rewrite it.
    */
   readonly unproven: { readonly bytes: Uint8Array; readonly position: number } | undefined;
 }
 
-/** Reads the whole file. @throws MetadataError `CORRUPT` with the file and position; nothing was changed */
+/**
+ * Reads and validates the whole file without modifying it. @throws MetadataError `CORRUPT` with the path and
+ * position
+ */
 export async function recoverMetadataFile(file: DiskFile): Promise<RecoveredFile> {
   const bytes = await readAll(file);
   const corrupt: Corrupt = (position, problem, cause) =>
@@ -87,7 +93,7 @@ export async function recoverMetadataFile(file: DiskFile): Promise<RecoveredFile
 
 type Corrupt = (position: number, problem: string, cause?: unknown) => MetadataError;
 
-/** The header, and the snapshot that the file begins with. */
+/** Reads the file header and the snapshot. */
 function readFirst(
   bytes: Buffer,
   corrupt: Corrupt,
@@ -111,7 +117,10 @@ function readFirst(
   return { draft, snapshotEnd: first.end };
 }
 
-/** Applies the frames from `from` on to `draft`. `end`: behind the last that is whole, which begins at `lastFrame`; `markEnd`: behind a mark there. */
+/**
+ * Applies the frames starting at `from` to `draft`. Returns the start (`lastFrame`) and `end` of the last
+ * valid frame, and the end of the mark after it, if any.
+ */
 function readChanges(
   bytes: Buffer,
   from: number,
@@ -155,14 +164,16 @@ function readChanges(
   return { end: at, lastFrame, markEnd: undefined };
 }
 
-/** The frame of one group commit. @param changes each as JSON */
+/** Encodes the frame of one group commit. @param changes the JSON encoding of each change */
 export function encodeChanges(changes: readonly string[], sequence: number): Uint8Array {
   return encodeFrame('changes', sequence, Buffer.from(`[${changes.join(',')}]`));
 }
 
 /**
- * Makes a file that begins with `image`: written and synced under another name, renamed into place, the folder synced.
- * The caller learns by `committed` that a failure came after the point of no return (the rename).
+ * Creates a file that starts with a snapshot of `image`. It writes and syncs a temporary file, renames it and
+ * syncs the directory.
+ * @param beforeRename called just before the rename. After a later failure, it is unknown which file a
+ *   restart will find.
  */
 export async function createMetadataFile(
   disk: Disk,
@@ -191,7 +202,10 @@ export async function createMetadataFile(
   return { file, end };
 }
 
-/** Piece by piece, so that others have the event loop in between. Resolves to where it ends, once it is durable. */
+/**
+ * Writes the snapshot in chunks, yielding to the event loop between them. Resolves with its end position once
+ * it is durable.
+ */
 async function writeSnapshot(file: DiskFile, image: MetadataImage): Promise<number> {
   const pieces: Uint8Array[] = [];
   let end = FILE_HEADER_BYTES + FRAME_HEADER_BYTES;

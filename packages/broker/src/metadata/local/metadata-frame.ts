@@ -1,16 +1,24 @@
-// The bytes of the metadata log: a file header, then frames. All numbers are big-endian.
+// The binary format of the metadata log: a file header followed by frames. All numbers are big-endian. The
+// columns are offset and size.
 //
-//   file header, 32 bytes                          frame, 24 bytes and the payload
-//    0  8  "MOLDMETA"                               0  4  magic ff 4d 46 01
-//    8  4  format version, 1                        4  4  CRC-32C of all from byte 8 to the payload's end
-//   12  4  CRC-32C of bytes 0-11 and 16-31          8  4  payload length
-//   16  8  sequence of the snapshot that follows   12  1  kind: 1 snapshot, 2 changes, 3 mark
-//   24  8  zero                                    13  3  zero
-//                                                  16  8  sequence: the image's version once the frame is applied
-//                                                  24  n  payload, JSON in UTF-8
+//   file header, 32 bytes
+//    0  8  "MOLDMETA"
+//    8  4  format version, 1
+//   12  4  CRC-32C of bytes 0-11 and 16-31
+//   16  8  sequence of the snapshot that follows
+//   24  8  zero
 //
-// Must stay true: the magic begins with ff, a byte that UTF-8 never contains, so no payload (and no piece of one, however torn)
-// holds the beginning of a frame. `findFrame` relies on it when it looks for frames behind a broken one.
+//   frame, 24 bytes plus the payload
+//    0  4  magic ff 4d 46 01
+//    4  4  CRC-32C from byte 8 to the end of the payload
+//    8  4  payload length
+//   12  1  kind: 1 snapshot, 2 changes, 3 mark
+//   13  3  zero
+//   16  8  sequence: the image version after this frame
+//   24  n  payload, UTF-8 JSON
+//
+// Invariant: the magic starts with 0xff, which never occurs in UTF-8, so no payload or torn fragment of one
+// contains a frame start. `findFrame` relies on this to search past an invalid frame.
 import { crc32c } from '@moldau/protocol/crc32c.ts';
 
 export const FORMAT_VERSION = 1;
@@ -22,14 +30,18 @@ const FRAME_MAGIC = Buffer.from([0xff, 0x4d, 0x46, 0x01]);
 
 const KINDS = ['snapshot', 'changes', 'mark'] as const;
 
-/** `snapshot`: a whole image. `changes`: one group commit. `mark`: all up to its sequence is durable; no payload. */
+/**
+ * - `snapshot`: a complete image.
+ * - `changes`: one group commit.
+ * - `mark`: records that everything up to its sequence is durable. It has no payload.
+ */
 export type FrameKind = (typeof KINDS)[number];
 
 export interface Frame {
   readonly kind: FrameKind;
   readonly sequence: number;
   readonly payload: Uint8Array;
-  /** Where the next frame begins. */
+  /** The position of the next frame. */
   readonly end: number;
 }
 
@@ -42,7 +54,7 @@ export function encodeFileHeader(sequence: number): Uint8Array {
   return header;
 }
 
-/** The sequence of the snapshot that follows the header, or what is wrong with it. */
+/** Returns the sequence of the snapshot that follows, or the reason why the header is invalid. */
 export function decodeFileHeader(
   bytes: Buffer,
 ): { readonly sequence: number } | { readonly problem: string } {
@@ -68,7 +80,7 @@ export function encodeFrame(kind: FrameKind, sequence: number, payload: Uint8Arr
   return Buffer.concat([encodeFrameHeader(kind, sequence, [payload]), payload]);
 }
 
-/** @param payload in pieces */
+/** @param payload the payload as a list of chunks */
 export function encodeFrameHeader(
   kind: FrameKind,
   sequence: number,
@@ -88,7 +100,7 @@ export function encodeFrameHeader(
   return header;
 }
 
-/** The frame at `at`, or what is wrong there. */
+/** Returns the frame at position `at`, or the reason why it is invalid. */
 export function decodeFrame(bytes: Buffer, at: number): Frame | { readonly problem: string } {
   if (bytes.length - at < FRAME_HEADER_BYTES) {
     return { problem: `only ${bytes.length - at} bytes are left of a frame's header` };
@@ -116,7 +128,7 @@ export function decodeFrame(bytes: Buffer, at: number): Frame | { readonly probl
   };
 }
 
-/** The first valid frame that begins behind `at`, with its position; undefined when there is none. */
+/** Returns the first valid frame that starts after `at` and its position, or undefined if there is none. */
 export function findFrame(
   bytes: Buffer,
   at: number,

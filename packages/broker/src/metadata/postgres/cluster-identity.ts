@@ -1,11 +1,11 @@
-// What a data folder remembers of the cluster that its process belongs to, in `cluster.json`:
+// `cluster.json` in the data directory, which records this process's identity in the cluster:
 //
-//   cluster    the cluster's id: the folder is of no use in another
-//   folder     the folder's own id, by which the cluster knows its brokers again
-//   session    the process's part in the cluster, and how often its lease had been renewed some time ago: likewise
-//   version, change    how far the metadata had got, as far as this process knows: a server that has less has lost some
+// - The cluster id. The directory cannot be used with another cluster.
+// - The directory's own id, by which the cluster assigns the same broker ids after a restart.
+// - The latest metadata version seen, and the session with a recent lease renewal count. A PostgreSQL server
+//   that has less than these has lost committed data.
 //
-// Must stay true: the folder's id is durable before the cluster hears of it.
+// Invariant: the directory id is durable before it is sent to the cluster.
 import type { Disk, Random } from '@moldau/runtime';
 import { makeDurableDirectory, readWhole, replaceWhole } from '@moldau/runtime/small-files.ts';
 import { newUuid } from '../new-id.ts';
@@ -13,7 +13,7 @@ import type { Link } from './metadata-tables.ts';
 import type { KnownSession } from './sessions.ts';
 
 export interface ClusterIdentity {
-  /** '' before the folder belongs to one. */
+  /** The cluster id, or '' before the directory has joined a cluster. */
   readonly cluster: string;
   readonly folder: string;
   readonly seen: Link;
@@ -35,7 +35,7 @@ export class IdentityFile {
     return `${this.#folder}/cluster.json`;
   }
 
-  /** What is there, or a new identity. @throws DiskError, SyntaxError (rejects) */
+  /** Reads the identity, or creates a new one. @throws DiskError, SyntaxError (rejects) */
   async read(random: Random): Promise<ClusterIdentity> {
     await makeDurableDirectory(this.#disk, this.#folder);
     const bytes = await readWhole(this.#disk, this.path);

@@ -1,16 +1,19 @@
-// The part that a process has in the cluster: a session, whose lease it renews, and its brokers in the metadata.
+// Manages this process's cluster membership: its session, the session's lease, and its brokers in the
+// metadata.
 //
 //   register --> join --> ready --> renew, renew ... --> leave
 //                  ^         |
-//                  |         v  the session is gone: the lease had ended, and others lead what this process led
-//                  +--- register anew
+//                  |         v  the lease expired, and other processes took over its partitions
+//                  +--- register again
 //
-// With each renewal it also looks whether the lease of another has ended, and sends that one away: its session ends and its brokers leave the metadata in
-// one transaction. PostgreSQL may have been gone for longer than a lease, and then all leases have ended though all are alive: so only who has been
-// renewing without a gap for as long as a lease judges others. They had the time to do the same.
+// Each renewal also checks for other expired leases. An expired session is evicted: it is deleted and its
+// brokers are removed from the metadata in one transaction. After a PostgreSQL outage longer than a lease,
+// all leases have expired although every process is alive. A process therefore evicts others only after it
+// has itself renewed without a gap for a full lease period, which gives them time to do the same.
 //
-// Must stay true: a broker is in the metadata only while its process has a session. Renewing waits for nothing else, neither for a connection that others
-// have nor for what there is to do for the cluster: that goes on beside it.
+// Invariants:
+// - A broker is in the metadata only while its process has a session.
+// - Renewal never waits for a shared connection or for other cluster work, which runs in the background.
 import type { Timer } from '@moldau/runtime';
 import { DatabaseError, type OrderedQueries } from '../../database/database.ts';
 import { MIGRATIONS } from '../../database/schema.ts';
@@ -26,20 +29,19 @@ import type { PostgresMetadataStore } from './postgres-metadata-store.ts';
 import * as sessions from './sessions.ts';
 import type { OtherSession } from './sessions.ts';
 
-/** So often in a lease it is renewed. */
 const RENEWALS = 6;
 
-/** Between two steps in which a broker is given its share of partitions. */
+/** Delay between two steps of moving leadership to a new broker. */
 const SHARE_STEP_MS = 400;
-/** Partitions in a step; a quarter of those that are left, if that is more. */
+/** Partitions moved per step, or a quarter of the remaining ones if that is more. */
 const MOVES_AT_ONCE = 6;
 
 export interface Membership {
   readonly metadata: PostgresMetadataStore;
-  /** The id of the data folder. */
+  /** The id of the data directory. */
   readonly folder: string;
   readonly host: string;
-  /** After each renewal. */
+  /** Called after each renewal. */
   readonly onRenewed: () => void;
 }
 
@@ -53,19 +55,19 @@ export class ClusterMember implements Cluster {
   #secret = '';
   readonly members: Cluster['members'];
   #renewals = 0;
-  /** Since when leases were renewed without a gap, and when the last was. */
+  /** Start of the current gap-free run of renewals. `#renewedAt` is the time of the latest one. */
   #steadySince = 0;
   #renewedAt = -Infinity;
   readonly #outage: LeaseOutage;
   #timer: Timer | undefined;
-  /** Renewing has a connection of its own. */
+  /** A dedicated connection for renewals. */
   readonly #own: OrderedQueries;
   #renewing: Promise<void> = Promise.resolve();
-  /** What is done for the cluster beside that. */
+  /** The background task in progress, if any. */
   #task: Promise<void> | undefined;
-  /** The session has ended, and its brokers have not joined anew yet. */
+  /** True if the session was evicted and the brokers have not rejoined yet. */
   #isOut = false;
-  /** The brokers answer, and have not got their share yet. */
+  /** True if the brokers are serving but leadership has not been rebalanced to them yet. */
   #wantsShare = false;
   readonly #lease: OwnLease;
   #unopened: () => readonly string[] = () => [];
@@ -78,7 +80,7 @@ export class ClusterMember implements Cluster {
     this.#outage = new LeaseOutage(options);
     this.#lease = new OwnLease(options.clock, options.leaseMs);
     this.metadata = membership.metadata;
-    // The id and the secret are those of now: they are others each time it joins.
+    // Use getters, because the id and the secret change each time the process rejoins.
     const current = (): { id: string; secret: string } => ({ id: this.#session, secret: this.#secret });
     this.members = {
       get id() {
@@ -87,7 +89,7 @@ export class ClusterMember implements Cluster {
       get secret() {
         return current().secret;
       },
-      // Who cannot be looked up now is not let in. He asks again.
+      // If the lookup fails, the peer is treated as unknown and will retry.
       secretOf: (id) => sessions.secretOf(options.database, id).catch(noneWhileAway),
     };
   }
@@ -100,7 +102,10 @@ export class ClusterMember implements Cluster {
     return { id: this.#session, renewals: this.#renewals };
   }
 
-  /** Takes the place of the process that had the data folder before. @throws ClusterError, DatabaseError, MetadataError (rejects) */
+  /**
+   * Registers a session, replacing that of the previous process with this data directory. @throws
+   * ClusterError, DatabaseError, MetadataError (rejects)
+   */
   async begin(): Promise<void> {
     await this.#register(true);
     this.#renewLater();
@@ -113,11 +118,14 @@ export class ClusterMember implements Cluster {
 
   async ready(): Promise<void> {
     this.#wantsShare = true;
-    // Others lead meanwhile, so it can wait for the next renewal.
+    // On failure, other brokers keep leading and the next renewal retries.
     await this.#takeShare().catch((error: unknown) => this.#failed(error));
   }
 
-  /** One partition first, then a few more each time: a process that has just started is slow, and clients would wait for all of them. */
+  /**
+   * Moves leadership to this process gradually, starting with one partition. A process that has just started
+   * is slow, and clients would otherwise wait for all partitions to open.
+   */
   async #takeShare(): Promise<void> {
     const { clock, settings } = this.#options;
     const options = { rebalance: settings.autoLeaderRebalanceEnable, newcomers: this.#brokerIds };
@@ -152,7 +160,7 @@ export class ClusterMember implements Cluster {
   }
 
   async close(): Promise<void> {
-    // The start has failed: nobody needs to wait until the lease ends.
+    // Startup failed. Leave now, so that others need not wait for the lease to expire.
     if (this.#brokers.length === 0) await this.leave();
     await this.#stop();
     this.#own.close();
@@ -198,7 +206,7 @@ export class ClusterMember implements Cluster {
       this.#outage.worked();
       this.metadata.endsAt(renewed);
       const isSteady = this.#isSteady();
-      // A session that has begun meanwhile has a lease of its own.
+      // A newer session has started in the meantime and has its own lease.
       if (session !== this.#session) return;
       if (renewed.renewals === null) this.#do(() => this.#joinAnew());
       else {
@@ -216,7 +224,7 @@ export class ClusterMember implements Cluster {
     }
   }
 
-  /** One thing at a time; what is left out is asked for again with the next renewal. */
+  /** Runs one background task at a time. A skipped task is triggered again by the next renewal. */
   #do(work: () => Promise<void>): void {
     this.#task ??= work()
       .catch((error: unknown) => this.#failed(error))
@@ -230,7 +238,7 @@ export class ClusterMember implements Cluster {
     else this.#outage.failed(error);
   }
 
-  /** Whether leases were renewed without a gap for as long as one lasts. */
+  /** Returns true if renewals have succeeded without a gap for a full lease period. */
   #isSteady(): boolean {
     const { clock, leaseMs } = this.#options;
     const now = clock.monotonic();
@@ -264,23 +272,29 @@ export class ClusterMember implements Cluster {
     }
     this.#isOut = false;
     await this.#hearAgain();
-    // Those who lead go on until clients are served here.
+    // Other brokers keep leading until this process serves clients again.
     if (this.#wantsShare) await this.#takeShare();
   }
 
-  /** Others may have led meanwhile: first we hear of that. */
+  /** Catches up with the metadata before resuming, because leadership may have moved. */
   async #hearAgain(): Promise<void> {
     await this.metadata.propose(() => ({ changes: [], answer: undefined }));
     this.#lease.heardAgain();
   }
 
-  /** The data folder and where it lies: a copy of it has its id as well, and its process may be alive. */
+  /**
+   * The data directory's id and location. The id alone is ambiguous, because a copy of the directory has the
+   * same id and may be in use.
+   */
   get #home(): string {
     const { folder, host } = this.#membership;
     return `${folder} ${host}:${this.#options.folder}`;
   }
 
-  /** Begins a session. @param replaces the sessions of this data folder end at once: who had them is dead, since the folder is ours */
+  /**
+   * Starts a session. @param replacePrevious immediately end earlier sessions of this data directory. Their
+   * process is dead, because this one holds the directory lock.
+   */
   async #register(replaces: boolean): Promise<void> {
     const { clock, leaseMs } = this.#options;
     const renewals = new Map<string, number>();
@@ -296,14 +310,17 @@ export class ClusterMember implements Cluster {
         renewals.set(other.id, other.renewals);
       }
       if (unclear.length === 0) continue;
-      // Of one that has not ended and was not renewed meanwhile it is not known yet whether it lives.
+      // Wait until each remaining session either expires or is renewed.
       await new Promise<void>((resolve) => {
         clock.setTimer(leaseMs / RENEWALS, resolve);
       });
     }
   }
 
-  /** Nothing is done when others have the ids: they are returned. */
+  /**
+   * Starts a session, unless other sessions hold the broker ids. In that case it changes nothing and returns
+   * those sessions.
+   */
   async #beginSession(): Promise<readonly OtherSession[]> {
     const { clock, database, random, leaseMs, brokers, brokerIds: first, program = '' } = this.#options;
     const { folder, host } = this.#membership;
@@ -349,7 +366,10 @@ export class ClusterMember implements Cluster {
     }
   }
 
-  /** Ends a session and takes its brokers out of the metadata. @param ifOver only if its lease has ended. Whether it was done */
+  /**
+   * Ends a session and removes its brokers from the metadata. Returns false if nothing was changed. @param
+   * onlyIfExpired end it only if its lease has expired
+   */
   async #end(session: Pick<OtherSession, 'id' | 'brokerIds'>, ifOver: boolean): Promise<boolean> {
     const stays = new Error('the session is renewed, or gone');
     try {
@@ -366,7 +386,7 @@ export class ClusterMember implements Cluster {
     }
   }
 
-  /** The change after which `brokers` are all there are of `ids`. */
+  /** Returns the changes that replace the brokers with these `ids` by `brokers`. */
   #withBrokers(
     image: MetadataImage,
     ids: readonly number[],

@@ -1,10 +1,13 @@
-// A process as a member of a cluster that PostgreSQL holds together: the metadata that it shares with the others, the ids that its brokers have, and when
-// it is one of them.
+// The interface of a process's membership in a PostgreSQL-backed cluster: the shared metadata, its broker ids
+// and its lifecycle.
 //
-//   openCluster --> ports are opened --> join --> ready --> ... --> leave --> close
-//                                         ^         |
-//                                         |         v  not heard of for as long as its lease: the process was paused, or cut off
-//                                         +---- onSilence(true): others may lead what this process led; if so it joins anew by itself
+//   openCluster --> listeners open --> join --> ready --> ... --> leave --> close
+//                                       ^         |
+//                                       |         v  no renewal for a full lease (paused or partitioned)
+//                                       +---- onClusterUnreachable(true)
+//
+// After a missed lease, other processes may have taken over its partitions. The process then rejoins
+// automatically.
 import type { Clock, Disk, Random } from '@moldau/runtime';
 import type { Database } from '../../database/database.ts';
 import type { BrokerImage } from '../../image/image.ts';
@@ -15,68 +18,89 @@ import type { MetadataStore } from '../metadata-store.ts';
 import type { ConfigCipher } from './config-cipher.ts';
 
 export interface ClusterOptions {
-  /** Closed by whoever opened it. */
+  /** The caller closes it. */
   readonly database: Database;
   /** Encrypts sensitive broker configs in the database. */
   readonly cipher?: ConfigCipher;
   readonly disk: Disk;
-  /** The data folder, whose lock the caller holds: it remembers who this process is. */
+  /** The data directory, which stores this process's identity. The caller must hold its lock. */
   readonly folder: string;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
   readonly settings: BrokerSettings;
-  /** The version of the program, for people who look at the cluster. */
+  /** The Moldau version, shown by `moldau cluster status`. */
   readonly program?: string;
-  /** So long after its last sign of life others take over what a process led. */
+  /** How long after its last renewal a process's partitions fail over. */
   readonly leaseMs: number;
-  /** How many brokers the process has. */
+  /** The number of brokers in this process. */
   readonly brokers: number;
-  /** The first of their ids, when they were set; otherwise the cluster gives them. */
+  /** The first broker id, if configured. Otherwise the cluster assigns the ids. */
   readonly brokerIds?: number | undefined;
-  /** The generation of the last takeover. What the data directory remembers from before it is void. Default 0. */
+  /**
+   * The generation of the last takeover. State that the data directory recorded before it is ignored.
+   * Default: 0.
+   */
   readonly takeover?: number;
   /** The database is a copy: its inherited brokers are removed, and the data directory records nothing. */
   readonly readOnly?: boolean;
-  /** The process must end: going on could lose or contradict what was acknowledged. The message says what to do. */
+  /**
+   * Called if the process must exit, because continuing could lose or contradict acknowledged data. The
+   * message says what to do.
+   */
   readonly onFatal: (reason: Error) => void;
 }
 
 export interface Cluster {
   readonly metadata: MetadataStore;
-  /** In ascending order; they stay the same as long as the process runs, and for the next one with its data folder. */
+  /**
+   * In ascending order. They are stable for the life of the process and across restarts with the same data
+   * directory.
+   */
   readonly brokerIds: readonly number[];
-  /** What shows other processes that this one is one of them. Whoever cannot be looked up now counts as unknown. */
+  /**
+   * Credentials with which processes authenticate each other. A member that cannot be looked up is treated as
+   * unknown.
+   */
   readonly members: Membership;
-  /** Makes the brokers part of the cluster. Each has one of `brokerIds`. They lead what nobody else can. */
+  /**
+   * Adds the brokers, whose ids must be `brokerIds`, to the cluster. They lead only partitions that no other
+   * broker can lead.
+   */
   join(brokers: readonly BrokerImage[]): Promise<void>;
-  /** The brokers answer: they are given their share of the partitions to lead. Until then others do, so that no client waits for a process that starts. */
+  /**
+   * Call this once the brokers serve requests. It rebalances leadership to them. Until then other brokers
+   * lead, so that no client waits for a starting process.
+   */
   ready(): Promise<void>;
-  /** Gives all that the brokers lead to others, at once. Afterwards the process has no part in the cluster. */
+  /** Immediately moves all leadership to other brokers and leaves the cluster. */
   leave(): Promise<void>;
-  /** Without `leave` others notice only when the lease has ended. */
+  /** Without a prior `leave`, other processes notice only when the lease expires. */
   close(): Promise<void>;
   /**
-   * Calls back with true when the lease may have ended, so that others may lead what this process led, and with false once the metadata says again what it
-   * leads.
+   * Calls back with true when the lease may have expired, so that other brokers may have taken over. Calls
+   * back with false once the metadata is current again.
    */
   onSilence(callback: (silent: boolean) => void): void;
-  /** `partitions` names those that are led here and not open. Each renewal of the lease notes them, for `moldau cluster status`. */
+  /**
+   * Registers a source of the partitions that this process leads but has not opened. Each renewal stores them
+   * for `moldau cluster status`.
+   */
   showUnopened(partitions: () => readonly string[]): void;
-  /** False from the moment on that the lease may have ended, until the silence is over. */
+  /** False from the moment that the lease may have expired until the process has caught up again. */
   readonly holdsLease: boolean;
 }
 
 /**
- * - `IN_USE`      another process that is alive has the broker ids
- * - `FOREIGN`     the data folder belongs to another cluster
- * - `OUTDATED`    the cluster has gone on to a version of its tables that this program does not know
- * - `UNSAFE`      what this PostgreSQL acknowledges may be lost
- * - `LOST`        this PostgreSQL has lost what it had acknowledged
+ * - `IN_USE`: another live process has these broker ids.
+ * - `FOREIGN`: the data directory belongs to another cluster.
+ * - `OUTDATED`: the cluster's schema is newer than this release supports.
+ * - `UNSAFE`: this PostgreSQL server may lose committed transactions.
+ * - `LOST`: this PostgreSQL server has lost committed transactions.
  */
 export type ClusterErrorCode = 'IN_USE' | 'FOREIGN' | 'OUTDATED' | 'UNSAFE' | 'LOST';
 
-/** Why a process cannot take part. The message says what to do. */
+/** The process cannot join or stay in the cluster. The message says what to do. */
 export class ClusterError extends Error {
   override readonly name = 'ClusterError';
   readonly code: ClusterErrorCode;
@@ -86,7 +110,10 @@ export class ClusterError extends Error {
   }
 }
 
-/** For people to decide: records can be gone with what is missing here, and going on would contradict what clients were told. */
+/**
+ * An operator must resolve this. Records may be missing too, and continuing would contradict earlier
+ * acknowledgements.
+ */
 export function lostHistory(database: string, what: string): ClusterError {
   return new ClusterError(
     'LOST',

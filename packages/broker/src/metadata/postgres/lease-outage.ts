@@ -3,7 +3,7 @@ import type { ClusterOptions } from './cluster.ts';
 
 export class LeaseOutage {
   readonly #options: Pick<ClusterOptions, 'clock' | 'logger'>;
-  /** In monotonic time. */
+  /** When the outage began, in monotonic time. */
   #since: number | undefined;
 
   constructor(options: Pick<ClusterOptions, 'clock' | 'logger'>) {

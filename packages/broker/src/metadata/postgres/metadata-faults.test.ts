@@ -1,5 +1,5 @@
-// Three processes change the metadata at once while their connections are cut, lose answers or stand still: there is one history, and everybody was told
-// the truth about his part of it.
+// Three processes change the metadata concurrently while their connections are reset, lose responses or hang.
+// All must end up with the same history, and every reported outcome must be true.
 import assert from 'node:assert/strict';
 import { after, it } from 'node:test';
 import { NodeClock } from '@moldau/runtime/node/node-clock.ts';
@@ -37,7 +37,7 @@ async function member(): Promise<Member> {
   await migrate(database);
   const onFatal = (error: Error): void => assert.fail(error);
   const common = { database, clock, random: new NodeRandom(), logger: silentLogger(), onFatal };
-  // So few that whoever was away finds them gone, and goes on from a snapshot.
+  // The threshold is so low that a disconnected process misses changes and must catch up from a snapshot.
   const store = await openPostgresMetadataStore({ ...common, snapshotAfterBytes: 2000, patienceMs: 60_000 });
   opened.push(proxy, database, store);
   return { proxy, store };
@@ -51,7 +51,7 @@ function heal(members: readonly Member[]): void {
   }
 }
 
-/** Whoever gets an answer ends the fault of before, and brings the next one upon somebody else. */
+/** Clears the previous fault and injects a random one into another member's connection. */
 function strike(members: readonly Member[], self: Member, random: SeededRandom): void {
   heal(members);
   const others = members.filter((each) => each !== self);
@@ -68,7 +68,7 @@ function strike(members: readonly Member[], self: Member, random: SeededRandom):
   faults[random.integer(faults.length)]?.();
 }
 
-/** Undefined: it may have been made or not, since of what followed only a snapshot is left. */
+/** Returns undefined if the outcome is unknown, because only a snapshot of the later history remains. */
 function told<Answer>(propose: () => Promise<Answer>): Promise<Answer | undefined> {
   return propose().catch((error: unknown) => {
     if (error instanceof MetadataError && error.message.includes('nobody can say')) return undefined;

@@ -1,17 +1,18 @@
-// The tables of the metadata as a chain that only grows at its end:
+// The metadata tables, which form an append-only chain:
 //
-//   metadata_snapshot            changes                                             metadata (one row)
-//   [image of version 40] <----- [41..43 | id b, after a] <----- [44 | id c, after b] <----- version 44, id c
+//   metadata_snapshot        changes                                          metadata (one row)
+//   [version 40] <----- [41..43 | id b, after a] <----- [44 | id c, after b] <----- version 44, id c
 //
-// Whoever appends says which end he decided on: if it has moved since, nothing happens. So all processes have one history, and each change that it holds was
-// decided on all before it.
+// An append is a compare-and-swap. It names the head that it was based on, and does nothing if the head has
+// moved. All processes therefore share one history, and every change was validated against all earlier ones.
 //
-// Must stay true: the end moves, the changes are noted and the fences of partitions follow in one statement. It takes the end first, then those who write, then
-// partitions, each in the order of their ids, as everyone does who locks several.
+// Invariants:
+// - One statement moves the head, inserts the changes and updates the partitions' leader epochs.
+// - Locks are taken in the global order: the head, then `writers`, then `partitions`, each by ascending id.
 import type { Queries, Statement } from '../../database/database.ts';
 import type { PartitionRow, PartitionRows } from './partition-rows.ts';
 
-/** A place in the chain. */
+/** A position in the chain. */
 export interface Link {
   readonly version: number;
   readonly id: string;
@@ -19,7 +20,7 @@ export interface Link {
 
 export const BEGINNING: Link = { version: 0, id: '' };
 
-/** In characters. */
+/** Stored sizes, in characters. */
 export interface Sizes {
   readonly changeSize: number;
   readonly snapshotSize: number;
@@ -27,21 +28,21 @@ export interface Sizes {
 
 export interface StoredChanges extends Link {
   readonly previousId: string;
-  /** A JSON list. */
+  /** A JSON array of changes. */
   readonly changes: string;
 }
 
 export interface Followed {
   readonly end: Link;
   readonly sizes: Sizes;
-  /** Those behind the link that was asked about, in order; not always all of them. */
+  /** The changes after the requested version, in order. Limited to one page. */
   readonly changes: readonly StoredChanges[];
 }
 
-/** Rung with every change. That others hear it is not relied on. */
+/** The NOTIFY channel for changes. Delivery is best effort. */
 export const BELL = 'moldau_metadata';
 
-/** At most so many rows at once. */
+/** Maximum number of change rows per query. */
 const ROWS = 50;
 
 const FOLLOW: Statement = {
@@ -93,7 +94,10 @@ const READ_SNAPSHOT: Statement = {
   text: 'select version, change_id as id, image from metadata_snapshot',
 };
 
-/** The changes since the snapshot before stay: who is a little behind need not read all. */
+/**
+ * Keeps the changes since the previous snapshot, so that a process that lags slightly need not read the whole
+ * snapshot.
+ */
 const WRITE_SNAPSHOT: Statement = {
   name: '',
   text: `
@@ -111,7 +115,7 @@ const WRITE_SNAPSHOT: Statement = {
     where exists (select from written)`,
 };
 
-/** Old changes are gone, but for what they came to. */
+/** A version older than the retained changes is assumed to be in the chain. */
 const FIND: Statement = {
   name: '',
   text: `select coalesce(
@@ -120,10 +124,10 @@ const FIND: Statement = {
       (select min(version) > $1 from changes), false) as found`,
 };
 
-/** A commit that a synchronous standby has is proof that it has all before. */
+/** An empty commit. Once a synchronous standby has it, the standby also has all earlier commits. */
 const CONFIRM: Statement = { name: 'metadata_confirm', text: 'update metadata set version = version' };
 
-/** What there is behind a version. */
+/** Reads the head of the chain and the changes after version `from`. */
 export async function follow(queries: Queries, from: number): Promise<Followed> {
   const rows = await queries.query<
     { endVersion: number; endId: string } & Sizes & (StoredChanges | { version: null })
@@ -137,7 +141,7 @@ export async function follow(queries: Queries, from: number): Promise<Followed> 
   };
 }
 
-/** Appends behind `from`. Undefined: that is not the end any more, and nothing was done. */
+/** Appends after `from`. Returns undefined and changes nothing if `from` is no longer the head. */
 export async function append(
   queries: Queries,
   from: Link,
@@ -168,7 +172,7 @@ function columns(rows: readonly PartitionRow[]): [string[], number[], number[]] 
   ];
 }
 
-/** Whether the link is part of the chain, as far as that can be told. */
+/** Returns true if the position is part of the chain, as far as the retained changes can show. */
 export async function holds(queries: Queries, { version, id }: Link): Promise<boolean> {
   if (version === 0) return true;
   const [row] = await queries.query<{ found: boolean }>(FIND, [version, id]);

@@ -22,9 +22,12 @@ const real = await testDatabase('cluster');
 const clock = new NodeClock();
 const disk = new SimulatedDisk({ random: new SeededRandom(1) });
 const { settings } = brokerSettingsFrom('', []);
-/** Long enough that no test waits for its end. */
+/** A lease that never expires during a test. */
 const LONG = 60_000;
-/** One whose end a test waits for. A machine with much else to do must not make a living process miss it. */
+/**
+ * A lease whose expiry tests wait for. It is long enough that a live process on a busy machine still renews
+ * it.
+ */
 const SHORT = 2_000;
 
 const opened: { close(): Promise<void> }[] = [];
@@ -44,7 +47,7 @@ async function databaseOf(schema: string, port = real.port): Promise<Database> {
   return database;
 }
 
-/** A process: its name is its data folder's. */
+/** Opens a process whose data directory is named `name`. */
 async function open(
   database: Database,
   name: string,
@@ -92,7 +95,7 @@ const createTopic = (metadata: MetadataStore, ...leaders: number[]): Promise<voi
 const leaders = (image: MetadataImage): [leader: number, epoch: number][] =>
   (image.topics.get('t')?.partitions ?? []).map(({ leader, leaderEpoch }) => [leader, leaderEpoch]);
 
-/** Resolves with the first image that is as asked. */
+/** Resolves with the first image that satisfies the predicate. */
 function imageWith(
   metadata: MetadataStore,
   asked: (image: MetadataImage) => boolean,
@@ -217,7 +220,7 @@ describe('the processes of a cluster', { skip: real.missing }, () => {
     const image = await heard;
     assert.ok(image.version > without.version);
     assert.equal(image.brokers.get(1)?.host, 'b4');
-    // Until then it would not have served its clients.
+    // It must not lead before it can serve clients again.
     if (image.brokers.has(0)) assert.ok(leaders(image).every(([leader]) => leader === 0));
     for (const [, epoch] of leaders(image)) assert.ok(epoch >= 1);
     await imageWith(b.metadata, (later) => leaders(later).some(([leader]) => leader === 1));
@@ -340,7 +343,7 @@ describe('a process does not take part', { skip: real.missing }, () => {
   });
 
   it('when PostgreSQL was restored from a backup after which the metadata did not change', async () => {
-    /** What is done now and then is done each time. */
+    /** Runs 1000 times faster, so that periodic work happens on every renewal. */
     class HurriedClock extends NodeClock {
       override monotonic(): number {
         return super.monotonic() * 1000;

@@ -1,4 +1,5 @@
-// A process enters a cluster: is the server to be trusted, is it the cluster of before and does it have everything, which brokers are we.
+// Opens a process's cluster membership. It checks that PostgreSQL is configured safely, that this is the same
+// cluster as before and that no committed data is missing. It then acquires the broker ids.
 import { hostname } from 'node:os';
 import type { Database } from '../../database/database.ts';
 import { newCluster } from '../new-cluster.ts';
@@ -11,11 +12,12 @@ import { openPostgresMetadataStore, type PostgresMetadataStore } from './postgre
 import { checkServer } from './server-check.ts';
 import { wentBack, type KnownSession } from './sessions.ts';
 
-/** How often the lease is recorded, in ms. Bucket ownership detects a backup that is younger. */
+/** How often the lease state is saved, in ms. Bucket ownership detects restores of more recent backups. */
 const REMEMBER_LEASE_MS = 30_000;
 
 /**
- * The tables are there. Waits for the process that had the brokers' ids before, as long as it may still live.
+ * The schema must already be migrated. If another session holds the broker ids, this waits until it expires
+ * or proves to be alive.
  * @throws ClusterError, DatabaseError, MetadataError, DiskError (rejects)
  */
 export async function openCluster(options: ClusterOptions): Promise<Cluster> {
@@ -51,7 +53,7 @@ export async function openCluster(options: ClusterOptions): Promise<Cluster> {
   }
 }
 
-/** @throws ClusterError `LOST` if the database has less than the data directory remembers */
+/** @throws ClusterError `LOST` if the database has less than the data directory has recorded */
 async function checkHistory(database: Database, { seen, session }: ClusterIdentity): Promise<void> {
   if (!(await holds(database, seen)))
     throw lostHistory(database.name, `version ${seen.version} of the metadata`);
@@ -72,7 +74,7 @@ function foreign(
   );
 }
 
-/** The first process makes the cluster. */
+/** Returns the cluster id, creating the cluster if this is the first process. */
 function clusterIdOf(metadata: PostgresMetadataStore, { random }: ClusterOptions): Promise<string> {
   return metadata.propose((image) => {
     const created = newCluster(image, random);
@@ -80,7 +82,10 @@ function clusterIdOf(metadata: PostgresMetadataStore, { random }: ClusterOptions
   });
 }
 
-/** Writes down how far the metadata have got, when that has changed, and the lease now and then. What it gives never rejects. */
+/**
+ * Returns a function that saves the metadata position whenever it has changed, and the lease state
+ * periodically. That function never rejects.
+ */
 function remembering(
   file: IdentityFile,
   identity: ClusterIdentity,

@@ -1,8 +1,10 @@
-// The lease of this process, by its own clock: for how long nobody else can lead what it leads.
+// Tracks this process's lease on the local clock. While the lease is held, no other process can take over its
+// partitions.
 //
-//   held --not renewed in time--> silent --renewed, and has heard what happened meanwhile--> held
+//   held --not renewed in time--> lapsed --renewed and caught up with the metadata--> held
 //
-// Must stay true: here it ends no later than in PostgreSQL. No record depends on that, as commits are fenced; only whether what is told of them is the latest.
+// Invariant: the lease expires locally no later than in PostgreSQL. Durability does not depend on this,
+// because commits are fenced. Only the freshness of responses does.
 import type { Clock, Timer } from '@moldau/runtime';
 
 export class OwnLease {
@@ -23,12 +25,18 @@ export class OwnLease {
     return this.#silent;
   }
 
-  /** Looks at the clock: a process that wakes from a pause reads requests before its timers run. */
+  /**
+   * Checks the clock directly, because a process that resumes from a pause handles requests before its timers
+   * fire.
+   */
   get isHeld(): boolean {
     return !this.#silent && this.#clock.monotonic() < this.#endsAt;
   }
 
-  /** It was granted. @param askedAt when it was asked for: PostgreSQL counts from later on */
+  /**
+   * Records a granted lease. @param requestedAt when the request was sent, which is earlier than PostgreSQL's
+   * start time
+   */
   runsFrom(askedAt: number): void {
     this.stop();
     this.#endsAt = askedAt + this.#leaseMs;
@@ -36,7 +44,10 @@ export class OwnLease {
     this.#timer = this.#clock.setTimer(leftMs, () => this.#setSilent(true));
   }
 
-  /** The metadata says again what this process leads. That is old news where the lease has run out once more. */
+  /**
+   * Records that the metadata is current again. It has no effect if the lease has expired again in the
+   * meantime.
+   */
   heardAgain(): void {
     if (this.#clock.monotonic() < this.#endsAt) this.#setSilent(false);
   }

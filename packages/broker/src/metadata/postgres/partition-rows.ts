@@ -1,6 +1,9 @@
-// What a change of the metadata means for the fences of partitions, which lie in rows of their own beside the offsets: the log's commits check them there.
+// Computes the updates to the `partitions` table for a metadata change. That table holds each partition's
+// leader epoch next to its offsets, and log commits are fenced against it.
 //
-// Must stay true: the epoch in a partition's row is the one in the image, and that of a deleted partition is above any that it was led in.
+// Invariants:
+// - A partition row has the same leader epoch as the image.
+// - A deleted partition's epoch is higher than any in which it was led.
 import type { MetadataImage, TopicImage } from '../../image/image.ts';
 
 export interface PartitionRow {
@@ -15,7 +18,7 @@ export interface PartitionRows {
   readonly deleted: readonly PartitionRow[];
 }
 
-/** @param topics the names of those that are different in `next` */
+/** @param topics the names of the topics that differ in `next` */
 export function partitionRows(
   before: MetadataImage,
   next: MetadataImage,

@@ -34,7 +34,7 @@ after(async () => {
 
 let schemas = 0;
 
-/** A database without metadata. */
+/** Creates an empty, migrated schema. */
 async function newDatabase(): Promise<{ schema: string; database: Database }> {
   const schema = `s${++schemas}`;
   const database = await openPostgres({ url: real.url, clock, schema });
@@ -63,7 +63,7 @@ describeMetadataStore(
   { skip: real.missing },
 );
 
-/** Resolves when the store has got as far as the other. */
+/** Resolves when `store` has reached the version of `to`. */
 function caughtUp(store: PostgresMetadataStore, to: MetadataStore): Promise<void> {
   return new Promise((resolve) => {
     const look = (): void => {
@@ -76,7 +76,7 @@ function caughtUp(store: PostgresMetadataStore, to: MetadataStore): Promise<void
   });
 }
 
-/** Hears no bells. */
+/** Wraps a database so that it receives no notifications. */
 const deaf = (database: Database): Database => ({
   name: database.name,
   query: (statement, values) => database.query(statement, values),
@@ -213,7 +213,7 @@ describe('the metadata behind a bad connection', { skip: real.missing }, () => {
         if (cut) proxy.cutAfter = () => false;
         return cut;
       };
-      // In every second round somebody else comes behind the change before it is found out what became of it.
+      // In every second round, another process appends before the outcome of the change is known.
       const answered = createTopicOnce(store, `t${i}`);
       if (i % 2 === 1) await createTopic(other, `other${i}`);
       assert.equal(await answered, 'created');

@@ -1,16 +1,23 @@
-// The metadata of a cluster: one chain of changes in PostgreSQL (metadata-tables.ts), which every process follows and any may append to.
+// The metadata store of the cluster engine: one chain of changes in PostgreSQL (metadata-tables.ts). Every
+// process follows the chain, and any process may append to it.
 //
-//   propose --queue--> [ decide, decide ] --append behind what it was decided on--> next image --> subscribers --> answers
-//                           ^                 |                    |
-//                           |                 | others came first  | no answer came
-//                           +---- follow <----+                    +---> the same again, until it is known: it carries an id and can only be done once
+//   propose --queue--> [ decide, decide ] --append if the head is unchanged--> next image
+//                           ^                 |                 |               --> subscribers, responses
+//                           |                 | conflict        | no response
+//                           +--- catch up <---+                 +--> retry until the outcome is known
 //
-//   somebody rang, or a lease was renewed and the end had moved --> follow: read what is behind our link, apply, publish
+// A retry is safe because each append carries a unique id. The process also catches up when it receives a
+// notification, or when a lease renewal shows that the head has moved.
 //
-//   PostgreSQL is not reached   -> the image stays and is read; proposals fail with UNAVAILABLE after a while; all goes on when it is back
-//   it has lost what it had acknowledged, or holds what this program does not know   -> the process must end (`onFatal`)
+// Failures:
+// - While PostgreSQL is unreachable, the image stays readable and proposals fail with UNAVAILABLE after a
+//   timeout. Everything resumes when it is back.
+// - If PostgreSQL has lost committed data or holds changes that this release does not understand, the process
+//   must exit (`onFatal`).
 //
-// Must stay true: one thing at a time, so the image only moves along the chain; what proposers are told is in it for good.
+// Invariants:
+// - One operation runs at a time, so the image only moves forward along the chain.
+// - A change reported to its proposer is permanently in the chain.
 import assert from 'node:assert/strict';
 import type { Clock, Random } from '@moldau/runtime';
 import { DatabaseError, type Database, type Queries } from '../../database/database.ts';
@@ -45,24 +52,30 @@ import { partitionRows } from './partition-rows.ts';
 import { topicsBetween } from './topics-between.ts';
 
 export interface PostgresMetadataStoreOptions {
-  /** Its tables are there. */
+  /** The schema must already be migrated. */
   readonly database: Database;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
   /** Encrypts sensitive broker configs. Every process that can alter them must pass it. */
   readonly cipher?: ConfigCipher | undefined;
-  /** Called once when this process can never again follow the metadata. */
+  /** Called once if this process can no longer follow the metadata. */
   readonly onFatal: (reason: Error) => void;
-  /** A new snapshot is made once the changes behind the last are larger than it and than this. Default 1 MiB. */
+  /**
+   * A new snapshot is taken once the changes after the last one exceed both its size and this value. Default:
+   * 1 MiB.
+   */
   readonly snapshotAfterBytes?: number;
-  /** Beyond this clients cannot add to the metadata. Default 64 MiB. */
+  /** The size beyond which clients cannot add metadata. Default: 64 MiB. */
   readonly maxBytes?: number;
-  /** So long proposals wait for a database that is not reached. Default 10,000. */
+  /** How long proposals wait for an unreachable database, in ms. Default: 10,000. */
   readonly patienceMs?: number;
 }
 
-/** Done in the transaction that stores a proposal, before it. What it throws takes all back and fails the proposal. */
+/**
+ * Runs in the transaction that stores a proposal, before the append. If it throws, the transaction rolls back
+ * and the proposal fails.
+ */
 export type Condition = (queries: Queries) => Promise<void>;
 
 interface Waiting extends Proposal {
@@ -71,14 +84,18 @@ interface Waiting extends Proposal {
 
 interface Sending {
   readonly id: string;
-  /** `sent`: it may be in the chain. `arrived`: it was read there. `missed`: what was read does not tell. */
+  /**
+   * - `sent`: the append may have been committed.
+   * - `committed`: it was found in the chain.
+   * - `unknown`: the chain was read from a snapshot, which cannot show whether it was committed.
+   */
   state: 'new' | 'sent' | 'arrived' | 'missed';
 }
 
 const DEFAULT_SNAPSHOT_AFTER_BYTES = 1 << 20;
 const DEFAULT_PATIENCE_MS = 10_000;
 const RETRY_MS = 200;
-/** A change that has no answer after so long is sent again: that is how it is found out what became of it. */
+/** An append without a response after this long is retried, which reveals its outcome. */
 const APPEND_MS = 4000;
 
 /** @throws DatabaseError, MetadataError (rejects) */
@@ -88,7 +105,7 @@ export async function openPostgresMetadataStore(
   const { database } = options;
   let snapshot = await tables.readSnapshot(database);
   if (snapshot === undefined) {
-    // The image that all begin with: one that a program of another version makes may be another.
+    // Store the initial image, because the empty image may differ between releases.
     await tables.writeSnapshot(database, tables.BEGINNING, snapshotText(emptyImage(), options));
     snapshot = await tables.readSnapshot(database);
   }
@@ -107,14 +124,14 @@ export async function openPostgresMetadataStore(
 export class PostgresMetadataStore implements MetadataStore {
   readonly #options: PostgresMetadataStoreOptions;
   readonly #published: PublishedImage;
-  /** Where the image is in the chain. */
+  /** The image's position in the chain. */
   #link: Link;
   #sizes: Sizes = { changeSize: 0, snapshotSize: 0 };
   #queue: Waiting[] = [];
   #running: Promise<void> | undefined;
-  /** There may be more in the chain than was read. */
+  /** True if the chain may have changes that have not been read. */
   #behind = false;
-  /** The change of ours that is on its way into the chain. */
+  /** This process's append that is in flight. */
   #sending: Sending | undefined;
   #unreachedSince: number | undefined;
   #closed = false;
@@ -131,18 +148,21 @@ export class PostgresMetadataStore implements MetadataStore {
     return this.#published.current;
   }
 
-  /** Where the image is in the chain. */
+  /** The image's position in the chain. */
   get link(): Link {
     return this.#link;
   }
 
-  /** Reads all there is, and follows from now on. */
+  /** Reads the chain up to its head and starts listening for changes. */
   async begin(): Promise<void> {
     await this.#follow();
     this.#endBell = this.#options.database.listen(tables.BELL, () => this.#lookBehind());
   }
 
-  /** Somebody has read, beside something else, where the chain ends. */
+  /**
+   * Reports the head of the chain as seen by another query, such as a lease renewal. Catches up if it has
+   * moved.
+   */
   endsAt({ version, id }: Link): void {
     if (version !== this.#link.version || id !== this.#link.id) this.#lookBehind();
   }
@@ -179,10 +199,10 @@ export class PostgresMetadataStore implements MetadataStore {
 
   /** Never rejects. */
   async #run(): Promise<void> {
-    // The proposals of this turn of the event loop belong together.
+    // Wait one microtask, so that proposals made together form one group.
     await Promise.resolve();
     while (this.#queue.length > 0 || (this.#behind && !this.#closed)) {
-      // If that fails now, the next ring or lease brings us here again.
+      // If this fails, the next notification or lease renewal retries it.
       if (this.#behind) await this.#follow().catch(() => undefined);
       const group = this.#nextGroup();
       if (group.length > 0) await this.#settle(group);
@@ -190,7 +210,9 @@ export class PostgresMetadataStore implements MetadataStore {
     this.#running = undefined;
   }
 
-  /** All that wait, up to one with a condition, which is alone. */
+  /**
+   * Takes the queued proposals up to the first conditional one. A conditional proposal forms its own group.
+   */
   #nextGroup(): readonly Waiting[] {
     const conditional = this.#queue.findIndex(({ condition }) => condition !== undefined);
     return this.#queue.splice(0, conditional < 0 ? this.#queue.length : Math.max(conditional, 1));
@@ -219,13 +241,13 @@ export class PostgresMetadataStore implements MetadataStore {
     }
   }
 
-  /** Whether nobody has appended anything since: what was decided on the image stands. */
+  /** Returns true if `image` is still the latest, so that decisions based on it are valid. */
   async #isNewest(image: MetadataImage): Promise<boolean> {
     await this.#insist(() => this.#follow());
     return this.image === image;
   }
 
-  /** Appends what was decided. False: others came first, and the image is a newer one now. */
+  /** Appends the batch. Returns false if another append won, in which case the image has advanced. */
   async #store({ changes, texts, image }: Decided, condition: Condition | undefined): Promise<boolean> {
     const { database, random } = this.#options;
     const topics = topicsOf(changes);
@@ -255,7 +277,8 @@ export class PostgresMetadataStore implements MetadataStore {
         await this.#snapshotIfDue();
         return true;
       }
-      // Others came first, or we did ourselves: then the condition may not hold any more either.
+      // Another append won, or an earlier attempt of this one succeeded. That could also explain a failed
+      // condition.
       await this.#follow();
       if (sending.state === 'arrived') await tables.confirm(database);
       else if (sending.state === 'missed') throw unavailable('nobody can say any more whether it was made');
@@ -264,7 +287,9 @@ export class PostgresMetadataStore implements MetadataStore {
     });
   }
 
-  /** Reads what others have appended. @throws DatabaseError, MetadataError (rejects) */
+  /**
+   * Reads and applies the changes that others have appended. @throws DatabaseError, MetadataError (rejects)
+   */
   async #follow(): Promise<void> {
     const { database } = this.#options;
     for (;;) {
@@ -298,7 +323,10 @@ export class PostgresMetadataStore implements MetadataStore {
     this.#moveTo(last, sizes, draft.finish(), topicsOf(changes));
   }
 
-  /** What follows our link is not there any more: it is in the snapshot, unless it never was what we think. */
+  /**
+   * The changes after our position are missing. Either a snapshot has replaced them, or the history has
+   * diverged.
+   */
   async #goOnFromSnapshot(end: Link, sizes: Sizes, first: StoredChanges | undefined): Promise<void> {
     const { version } = this.#link;
     const snapshot = await tables.readSnapshot(this.#options.database);
@@ -317,7 +345,7 @@ export class PostgresMetadataStore implements MetadataStore {
     this.#published.publish(image, topics);
   }
 
-  /** Does it again while the database is not reached, until patience ends. */
+  /** Retries while the database is unreachable, for up to `retryTimeoutMs`. */
   async #insist<Result>(work: () => Promise<Result>): Promise<Result> {
     const { clock, patienceMs = DEFAULT_PATIENCE_MS } = this.#options;
     for (;;) {
@@ -347,7 +375,10 @@ export class PostgresMetadataStore implements MetadataStore {
     if (changeSize > Math.max(snapshotAfterBytes, snapshotSize)) await this.#writeSnapshot();
   }
 
-  /** Makes room, if a good part of what there is may be what no longer counts. Whether it did. */
+  /**
+   * Writes a snapshot if a significant part of the stored changes may be obsolete. Returns true if that freed
+   * space.
+   */
   async #leaveOutTheOld(): Promise<boolean> {
     const { snapshotAfterBytes = DEFAULT_SNAPSHOT_AFTER_BYTES } = this.#options;
     const before = this.#size;
@@ -379,7 +410,7 @@ export class PostgresMetadataStore implements MetadataStore {
   }
 }
 
-/** With a condition: both, or nothing. */
+/** Appends. With a condition, both run in one transaction. */
 function appendIf(
   database: Database,
   condition: Condition | undefined,

@@ -1,14 +1,17 @@
-// The table of sessions: each process that takes part has a row with a lease, which it renews; PostgreSQL's clock says whether it has ended.
+// The `sessions` table. Each process in the cluster has a row with a lease that it renews. Expiry is judged
+// by PostgreSQL's clock.
 //
-// Must stay true: no two sessions have a broker id in common. Sessions end in the transaction in which their brokers leave the metadata.
+// Invariants:
+// - No two sessions share a broker id.
+// - A session ends in the same transaction that removes its brokers from the metadata.
 import type { Queries, Statement } from '../../database/database.ts';
 import type { Link } from './metadata-tables.ts';
 
 export interface Session {
   readonly id: string;
-  /** Which data folder, and where it lies. */
+  /** The data directory's id and location. */
   readonly folder: string;
-  /** Where it runs, for people. */
+  /** The host name, for display. */
   readonly host: string;
   readonly program: string;
   readonly schemaVersion: number;
@@ -22,28 +25,28 @@ export interface OtherSession {
   readonly host: string;
   readonly brokerIds: readonly number[];
   readonly renewals: number;
-  /** Its lease has ended. */
+  /** True if the lease has expired. */
   readonly ended: boolean;
 }
 
-/** How far a session had got when its process last looked. */
+/** A session's renewal count as last seen by its process. */
 export interface KnownSession {
   readonly id: string;
   readonly renewals: number;
 }
 
-/** So many of the partitions that a process has not open are named; all are counted. */
+/** A session stores the names of this many unopened partitions, and the count of all. */
 const NAMED_UNOPENED = 5;
 
 const COLUMNS = `id, folder, host, broker_ids as "brokerIds", renewals, lease_end < clock_timestamp() as ended`;
 
-/** One at a time gives or takes ids. */
+/** Serializes broker id allocation. */
 const LOCK_IDS: Statement = { name: '', text: 'lock table broker_ids in share row exclusive mode' };
 const IDS_OF_FOLDER: Statement = {
   name: '',
   text: 'select id from broker_ids where folder = $1 order by id limit $2',
 };
-/** The lowest that nobody has. */
+/** Allocates the lowest free ids. */
 const GIVE_IDS: Statement = {
   name: '',
   text: `
@@ -99,7 +102,10 @@ const END_IF_OVER: Statement = {
   text: 'delete from sessions where id = $1 and lease_end < clock_timestamp() returning id',
 };
 
-/** The ids of a folder's brokers: those it had, and new ones if it has more now. `first`: those that were set, whoever had them. */
+/**
+ * Returns the broker ids of a data directory: its previous ids, plus new ones if it now runs more brokers.
+ * @param first the first configured id. Configured ids are claimed even if another directory had them.
+ */
 export async function takeBrokerIds(
   queries: Queries,
   folder: string,
@@ -118,7 +124,7 @@ export async function takeBrokerIds(
   return [...had, ...given].map(({ id }) => id).toSorted((a, b) => a - b);
 }
 
-/** Frees the id, and keeps sessions from beginning until the transaction ends. */
+/** Frees the id and blocks new sessions until the transaction ends. */
 export async function releaseBrokerId(queries: Queries, id: number): Promise<void> {
   await queries.query(LOCK_IDS);
   await queries.query({ name: '', text: 'delete from broker_ids where id = $1' }, [id]);
@@ -128,7 +134,7 @@ export function sessionsWithIds(queries: Queries, ids: readonly number[]): Promi
   return queries.query(WITH_IDS, [ids]);
 }
 
-/** False: the tables have changed while the process was away, and it does not know them any more. */
+/** Returns false if the schema now requires a newer release. */
 export async function beginSession(queries: Queries, session: Session, leaseMs: number): Promise<boolean> {
   const { id, folder, host, program, schemaVersion, brokerIds, secret } = session;
   const values = [id, folder, host, program, schemaVersion, brokerIds, secret, leaseMs];
@@ -136,21 +142,21 @@ export async function beginSession(queries: Queries, session: Session, leaseMs: 
 }
 
 export interface Renewed extends Link {
-  /** How often the session was renewed; null: it was ended. */
+  /** The session's renewal count, or null if the session no longer exists. */
   readonly renewals: number | null;
-  /** The lease of another one has ended. */
+  /** True if another session's lease has expired. */
   readonly othersOver: boolean;
 }
 
-/** What a process tells of itself, for people. */
+/** What a process reports for `moldau cluster status`. */
 export interface ProcessState {
-  /** How far it has followed the metadata. */
+  /** The metadata version that it has applied. */
   readonly seen: number;
-  /** Partitions that it leads and has not open. */
+  /** Partitions that it leads but has not opened. */
   readonly unopened: readonly string[];
 }
 
-/** Also says how far the metadata are. */
+/** Renews the lease. The result also contains the head of the metadata chain. */
 export async function renewSession(
   queries: Queries,
   id: string,
@@ -164,7 +170,7 @@ export async function renewSession(
   return row;
 }
 
-/** Undefined: there is no such session. */
+/** Returns undefined if the session does not exist. */
 export async function secretOf(queries: Queries, id: string): Promise<string | undefined> {
   const [session] = await queries.query<{ secret: string }>(SECRET, [id]);
   return session?.secret;
@@ -174,18 +180,18 @@ export function sessionsThatAreOver(queries: Queries): Promise<readonly OtherSes
   return queries.query(OVER);
 }
 
-/** Whether the server knows the session, and less of it than its process. */
+/** Returns true if the server has the session with fewer renewals than its process has seen. */
 export async function wentBack(queries: Queries, session: KnownSession | undefined): Promise<boolean> {
   if (session === undefined) return false;
   return (await queries.query(BEHIND, [session.id, session.renewals])).length > 0;
 }
 
-/** Sees that the session is there until the transaction ends. False: it is not. */
+/** Locks the session row until the transaction ends. Returns false if it does not exist. */
 export async function holdSession(queries: Queries, id: string): Promise<boolean> {
   return (await queries.query(HOLD, [id])).length > 0;
 }
 
-/** @param ifOver only when its lease has ended. Whether it was ended */
+/** Returns true if the session was deleted. @param onlyIfExpired delete it only if its lease has expired */
 export async function endSession(queries: Queries, id: string, ifOver: boolean): Promise<boolean> {
   return (await queries.query(ifOver ? END_IF_OVER : END, [id])).length > 0;
 }

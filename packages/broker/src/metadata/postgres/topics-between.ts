@@ -1,8 +1,10 @@
-// Which topics are different in a later image, when the changes in between are not known: a process that fell far behind goes on from a snapshot, and its
-// subscribers are told of the same topics as if it had followed.
 import { isDeepStrictEqual } from 'node:util';
 import type { MetadataImage } from '../../image/image.ts';
 
+/**
+ * Returns the topics that differ between two images. A process that catches up from a snapshot uses it to
+ * notify its subscribers, because it does not have the changes in between.
+ */
 export function topicsBetween(before: MetadataImage, next: MetadataImage): ReadonlySet<string> {
   const names = new Set([...before.topics.keys(), ...next.topics.keys()]);
   for (const name of names) {

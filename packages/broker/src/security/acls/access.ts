@@ -1,23 +1,26 @@
-// What a client may do, for handlers: one question, answered by the access rules of the newest metadata. Without an authorizer
-// (`authorizer.class.name` is empty, the default) everyone may do everything, as in Kafka.
+// The handlers' entry point for ACL checks, always against the latest metadata. Without an authorizer
+// (`authorizer.class.name` is empty by default) everything is allowed, as in Kafka.
 import { AclOperation, CLUSTER_NAME, ResourceType, type AclBinding } from '../../image/acl-binding.ts';
 import { Authorizer, type Subject } from './authorizer.ts';
 
 export interface AccessSettings {
   readonly authorizerEnabled: boolean;
-  /** `User:name`, each. */
+  /** Entries have the form `User:name`. */
   readonly superUsers: ReadonlySet<string>;
   readonly allowEveryoneIfNoAclFound: boolean;
 }
 
-/** The name of a broker of this cluster, which may do everything. No user has it: names of users are not empty. */
+/**
+ * The principal of this cluster's brokers, which bypasses ACLs. No user can have it, because user names
+ * cannot be empty.
+ */
 export const BROKER_PRINCIPAL = '';
 
-/** Who asks, as the request context has it. */
+/** The client that is being authorized. RequestContext satisfies this interface. */
 export interface Client {
-  /** The name of the user. */
+  /** The user name, without the `User:` prefix. */
   readonly principal: string;
-  /** The client's address in Kafka's form: `/127.0.0.1`. */
+  /** The client's address in Kafka's format, such as `/127.0.0.1`. */
   readonly clientHost: string;
 }
 
@@ -26,18 +29,18 @@ export class Access {
   readonly #acls: () => ReadonlyMap<string, AclBinding>;
   #authorizer: Authorizer | undefined;
 
-  /** @param acls the rules of now */
+  /** @param acls returns the current ACLs */
   constructor(settings: AccessSettings, acls: () => ReadonlyMap<string, AclBinding>) {
     this.#settings = settings;
     this.#acls = acls;
   }
 
-  /** There is an authorizer. */
+  /** True if an authorizer is configured. */
   get enabled(): boolean {
     return this.#settings.authorizerEnabled;
   }
 
-  /** Whether the client may do `operation` (AclOperation) on the resource. */
+  /** Returns true if the client may perform `operation` (an AclOperation) on the resource. */
   may(client: Client, operation: number, resourceType: number, name: string): boolean {
     if (!this.enabled || client.principal === BROKER_PRINCIPAL) return true;
     return this.#current.mayDo(subjectOf(client), operation, resourceType, name);
@@ -51,7 +54,7 @@ export class Access {
     );
   }
 
-  /** Whether there is any resource of the type on which it may. */
+  /** Returns true if the client may perform `operation` on at least one resource of the type. */
   maySomewhere(client: Client, operation: number, resourceType: number): boolean {
     if (!this.enabled || client.principal === BROKER_PRINCIPAL) return true;
     return this.#current.mayDoSomewhere(subjectOf(client), operation, resourceType);

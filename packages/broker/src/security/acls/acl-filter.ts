@@ -1,10 +1,11 @@
-// Which rules DescribeAcls and DeleteAcls mean (KIP-290):
+// The ACL filters of DescribeAcls and DeleteAcls (KIP-290). The pattern type decides how the resource name
+// matches:
 //
-//   pattern ANY       the name as it is written in the rule, whichever kind of pattern it is
-//   pattern MATCH     every rule that names the resource: literally, by `*`, or by a prefix
-//   pattern LITERAL, PREFIXED     rules of that kind with that name
+// - ANY: ACLs with exactly this name, of any pattern type.
+// - MATCH: all ACLs that apply to the resource, by literal name, wildcard or prefix.
+// - LITERAL or PREFIXED: ACLs of that pattern type with exactly this name.
 //
-// A null (or ANY) matches everything.
+// A field that is null or ANY matches everything.
 import {
   AclOperation,
   PatternType,
@@ -24,7 +25,7 @@ export interface AclFilter {
   readonly permissionType: number;
 }
 
-/** Why the filter cannot be used, in Kafka's words. */
+/** Returns Kafka's error message if the filter is invalid, else undefined. */
 export function aclFilterProblem(filter: AclFilter): string | undefined {
   if (!isKnown(filter.resourceType, ResourceType) || !isKnown(filter.patternType, PatternType))
     return 'Unknown patternFilter.';
@@ -33,7 +34,7 @@ export function aclFilterProblem(filter: AclFilter): string | undefined {
   return undefined;
 }
 
-/** The code exists and says something. */
+/** Returns true if the code is defined and is not UNKNOWN (0). */
 export function isKnown(code: number, codes: Readonly<Record<string, number>>): boolean {
   return code !== 0 && Object.values(codes).includes(code);
 }

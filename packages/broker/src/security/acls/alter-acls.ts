@@ -1,4 +1,5 @@
-// Decides CreateAcls and DeleteAcls: each rule, or filter, succeeds or fails by itself; codes and texts are Kafka's.
+// Computes the metadata changes for CreateAcls and DeleteAcls. Each ACL or filter succeeds or fails
+// independently. Error codes and messages follow Kafka.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   aclKey,
@@ -14,11 +15,14 @@ import type { MetadataImage } from '../../image/image.ts';
 import { refusal, SUCCESS, type Outcome } from '../../settings/outcome.ts';
 import { aclFilterProblem, isKnown, matchesFilter, type AclFilter } from './acl-filter.ts';
 
-/** Rules in the cluster: each is held in memory and in the metadata's snapshots. */
+/** Per cluster. Every ACL is held in memory and in metadata snapshots. */
 export const MAX_ACLS = 100_000;
-/** How often the filters of one request may look at a rule, each filter at each rule that it could mean: enough for one that could mean all. */
+/**
+ * The maximum number of filter-to-ACL comparisons per request. It allows five filters that each scan all
+ * ACLs.
+ */
 const MAX_LOOKS = 5 * MAX_ACLS;
-/** Characters of a name, principal or host. */
+/** The maximum length of a resource name, principal or host. */
 const MAX_TEXT_LENGTH = 32_767;
 
 export interface DeletedAcls extends Outcome {
@@ -30,7 +34,7 @@ interface Decision<Answer> {
   readonly answer: readonly Answer[];
 }
 
-/** For `MetadataStore.propose`: one answer a rule. A rule that exists already succeeds. */
+/** For `MetadataStore.propose`. Returns one result per ACL. Creating an existing ACL succeeds. */
 export function createAcls(image: MetadataImage, bindings: readonly AclBinding[]): Decision<Outcome> {
   const added = new Map<string, AclBinding>();
   const answer = bindings.map((acl): Outcome => {
@@ -49,10 +53,13 @@ export function createAcls(image: MetadataImage, bindings: readonly AclBinding[]
   return { changes: changesOf([...added.values()], []), answer };
 }
 
-/** For `MetadataStore.propose`: one answer a filter. A rule that several filters mean is in the answer of each. */
+/**
+ * For `MetadataStore.propose`. Returns one result per filter. An ACL that matches several filters appears in
+ * each result.
+ */
 export function deleteAcls(image: MetadataImage, filters: readonly AclFilter[]): Decision<DeletedAcls> {
   const removed = new Map<string, AclBinding>();
-  // Most filters name a resource: only its rules are looked at.
+  // Most filters name a resource, so index by name to avoid full scans.
   const byName =
     filters.length > 1 ? Map.groupBy(image.acls.values(), ({ resourceName }) => resourceName) : undefined;
   const all = [...image.acls.values()];

@@ -1,15 +1,15 @@
-// Who may do what, by the access rules in the metadata, as Kafka's StandardAuthorizer decides it:
+// Evaluates ACLs as Kafka's StandardAuthorizer does. The first matching line decides:
 //
-//   super user                                  -> allowed
-//   a DENY that applies                         -> denied, whatever else there is
-//   an ALLOW that applies                       -> allowed
-//   no rule names the resource at all           -> `allow.everyone.if.no.acl.found`
-//   otherwise                                   -> denied
+//   super user                     -> allowed
+//   a matching DENY                -> denied
+//   a matching ALLOW               -> allowed
+//   no ACL for the resource        -> `allow.everyone.if.no.acl.found`
+//   otherwise                      -> denied
 //
-// A rule names a resource by its name, by `*`, or by a prefix. READ, WRITE, DELETE and ALTER, where allowed, imply DESCRIBE; ALTER_CONFIGS implies
-// DESCRIBE_CONFIGS; a DENY implies nothing.
+// An ACL matches a resource by literal name, wildcard (`*`) or prefix. Allowing READ, WRITE, DELETE or ALTER
+// implies DESCRIBE. Allowing ALTER_CONFIGS implies DESCRIBE_CONFIGS. A DENY implies nothing.
 //
-// Must stay true: a decision looks at the rules that can apply and at no others; without an authorizer everything is allowed for the cost of one check.
+// Invariants: a decision examines only the ACLs that match the resource.
 import {
   AclOperation,
   EVERYONE,
@@ -19,18 +19,21 @@ import {
   type AclBinding,
 } from '../../image/acl-binding.ts';
 
-/** Who asks. */
+/** The principal and host being authorized. */
 export interface Subject {
   /** `User:name` */
   readonly principal: string;
-  /** The address, without a port. */
+  /** The IP address, without a port. */
   readonly host: string;
 }
 
 export interface AuthorizerRules {
-  /** By key (acl-binding.ts); an image's, compared by identity: the index is made again when it is another map. */
+  /**
+   * Keyed by `aclKey`. The map comes from a metadata image and is compared by identity to decide when to
+   * rebuild the index.
+   */
   readonly acls: ReadonlyMap<string, AclBinding>;
-  /** `User:name`, each. */
+  /** Entries have the form `User:name`. */
   readonly superUsers: ReadonlySet<string>;
   readonly allowEveryoneIfNoAclFound: boolean;
 }
@@ -47,21 +50,21 @@ const IMPLIES_DESCRIBE_CONFIGS: ReadonlySet<number> = new Set([
   AclOperation.ALTER_CONFIGS,
 ]);
 
-/** What was decided, and by what. */
+/** An authorization result and its reason. */
 export interface Decision {
   readonly allowed: boolean;
-  /** The rule that decided; else which circumstance did. */
+  /** The deciding ACL, or the reason if no ACL decided. */
   readonly by: AclBinding | 'super-user' | 'no-rule-names-it' | 'no-rule-allows-it';
 }
 
 const SUPER_USER: Decision = { allowed: true, by: 'super-user' };
 const NOT_ALLOWED: Decision = { allowed: false, by: 'no-rule-allows-it' };
 
-/** The rules of one type of resource, found by name. */
+/** The ACLs of one resource type, indexed by name. */
 class RulesOfType {
   readonly literal = new Map<string, AclBinding[]>();
   readonly prefixed = new Map<string, AclBinding[]>();
-  /** Of the prefixes, without repetition. */
+  /** The distinct lengths of the prefixes. */
   readonly prefixLengths = new Set<number>();
 
   add(acl: AclBinding): void {
@@ -72,7 +75,7 @@ class RulesOfType {
     else rules.push(acl);
   }
 
-  /** Every rule that names the resource. */
+  /** Yields every ACL whose pattern matches the resource name. */
   *naming(name: string): Iterable<AclBinding> {
     yield* this.literal.get(name) ?? [];
     if (name !== WILDCARD) yield* this.literal.get(WILDCARD) ?? [];
@@ -104,12 +107,12 @@ export class Authorizer {
     return this.#rules;
   }
 
-  /** Whether the subject may do `operation` on the resource. */
+  /** Returns true if the subject may perform `operation` on the resource. */
   mayDo(subject: Subject, operation: number, resourceType: number, name: string): boolean {
     return this.decide(subject, operation, resourceType, name).allowed;
   }
 
-  /** The same, with what decides it. */
+  /** Like `isAllowed`, but also returns the reason. */
   decide(subject: Subject, operation: number, resourceType: number, name: string): Decision {
     if (this.#rules.superUsers.has(subject.principal)) return SUPER_USER;
     let named = false;
@@ -127,12 +130,12 @@ export class Authorizer {
   }
 
   /**
-   * Whether there is any resource of the type on which the subject may do `operation`: an idempotent producer must be allowed to write some topic
-   * (KIP-679).
+   * Returns true if the subject may perform `operation` on at least one resource of the type. For example, an
+   * idempotent producer needs WRITE on any topic (KIP-679).
    */
   mayDoSomewhere(subject: Subject, operation: number, resourceType: number): boolean {
     if (this.#rules.superUsers.has(subject.principal)) return true;
-    // Of the denials that name the same, one says all.
+    // Keep one DENY per resource pattern.
     const denied = new Map<string, AclBinding>();
     const allowed: AclBinding[] = [];
     for (const acl of this.#byType.get(resourceType)?.all() ?? []) {
@@ -170,7 +173,7 @@ function isForEverything(acl: AclBinding): boolean {
   return acl.patternType === PatternType.LITERAL && acl.resourceName === WILDCARD;
 }
 
-/** Every resource that `acl` names is named by `denial` too. */
+/** Returns true if `denial` matches every resource that `acl` matches. */
 function covers(denial: AclBinding, acl: AclBinding): boolean {
   if (isForEverything(denial)) return true;
   if (isForEverything(acl)) return false;

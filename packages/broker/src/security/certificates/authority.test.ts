@@ -38,7 +38,7 @@ test('times beyond 2049, and every length of names', () => {
   }
 });
 
-/** What each side makes of the other; a real handshake, as OpenSSL judges a chain. */
+/** Performs a real TLS handshake and returns how the server judged the client certificate. */
 async function handshake(server: Certified, client: Certified | undefined): Promise<string> {
   const tls = createServer({
     key: server.key,

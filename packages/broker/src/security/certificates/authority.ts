@@ -1,12 +1,12 @@
-// A certificate authority of one's own, and what it issues: certificates for brokers and for clients.
+// A minimal certificate authority (CA) that issues broker and client certificates.
 //
-//   createAuthority -> { certificate, key }      years; kept, so that who trusts it goes on trusting it
-//         '-- issue -> { certificate, key }      of a broker: its names and addresses; of a client: its name
+// OpenSSL generates the P-256 keys, random numbers and signatures. This module only builds the fixed X.509
+// structure around them (RFC 5280), and OpenSSL parses every certificate before it is returned. See
+// docs/decisions/certificates.md for why no library is used.
 //
-// Keys (P-256), random numbers and signatures are OpenSSL's; written here is only the frame around them, always the same (RFC 5280), and what comes out is
-// read by OpenSSL again before anybody gets it. docs/decisions/certificates.md tells why no library does it.
-//
-// Must stay true: an authority signs nothing that could sign (pathlen 0); no private key is in a message or an error.
+// Invariants:
+// - The CA cannot issue intermediate CAs (pathlen 0).
+// - Private keys never appear in log messages or errors.
 import assert from 'node:assert/strict';
 import {
   createHash,
@@ -20,26 +20,26 @@ import {
 import { isIP, isIPv4 } from 'node:net';
 import { bits, explicit, implicit, integer, octets, oid, sequence, set, text, time, TRUE } from './der.ts';
 
-/** PEM, both. */
+/** A certificate and its private key, both in PEM format. */
 export interface Certified {
   readonly certificate: string;
   readonly key: string;
 }
 
 export interface Wanted {
-  /** The common name: for a client this is who it is. */
+  /** The common name. For a client, it identifies the user. */
   readonly name: string;
-  /** Under which a broker is reached: names and addresses. None: it is for a client. */
+  /** A broker's DNS names and IP addresses. Omit for a client certificate. */
   readonly hosts?: readonly string[];
   readonly nowMs: number;
   readonly days: number;
 }
 
 const DAY_MS = 86_400_000;
-/** Clocks differ. */
+/** Certificates are backdated to tolerate clock skew. */
 const EARLIER_MS = 3_600_000;
 const SERIAL_BYTES = 16;
-/** Of a public key on P-256, not compressed. */
+/** The size of an uncompressed P-256 public key. */
 const POINT_BYTES = 65;
 
 const COMMON_NAME = '2.5.4.3';
@@ -53,7 +53,7 @@ const BASIC_CONSTRAINTS = '2.5.29.19';
 const AUTHORITY_KEY = '2.5.29.35';
 const EXTENDED_USAGE = '2.5.29.37';
 
-/** keyCertSign and cRLSign; digitalSignature. */
+/** Key usage bits: keyCertSign and cRLSign for the CA, digitalSignature for other certificates. */
 const SIGNS_CERTIFICATES = bits(Buffer.from([0b0000_0110]), 1);
 const SIGNS = bits(Buffer.from([0b1000_0000]), 7);
 
@@ -80,7 +80,7 @@ export function issue(authority: Certified, wanted: Wanted): Certified {
     extensions: [
       extension(BASIC_CONSTRAINTS, sequence(), true),
       extension(KEY_USAGE, SIGNS, true),
-      // Brokers are clients of each other.
+      // Brokers also need clientAuth, because they connect to each other.
       extension(EXTENDED_USAGE, sequence(...(isBroker ? [oid(SERVER_AUTH)] : []), oid(CLIENT_AUTH)), false),
       extension(AUTHORITY_KEY, sequence(implicit(0, keyId(issuer.publicKey))), false),
       ...(isBroker ? [extension(ALTERNATIVE_NAMES, sequence(...hosts.map(hostName)), false)] : []),
@@ -93,7 +93,7 @@ export function issue(authority: Certified, wanted: Wanted): Certified {
   return result;
 }
 
-/** The name of the subject, without what may be beside it. */
+/** Returns the subject's common name (CN), or an empty string. */
 export function commonNameOf(certificate: X509Certificate): string {
   return /^CN=(.*)$/m.exec(certificate.subject)?.[1] ?? '';
 }
@@ -139,7 +139,7 @@ function extension(id: string, value: Uint8Array, critical: boolean): Buffer {
   return sequence(oid(id), ...(critical ? [TRUE] : []), octets(value));
 }
 
-/** What certificates call a key: a hash of its bits, which are the last of its DER form. */
+/** The key identifier: the SHA-1 hash of the public key bits, which end its DER encoding. */
 function keyId(key: KeyObject): Buffer {
   const der = key.export({ type: 'spki', format: 'der' });
   return createHash('sha1').update(der.subarray(-POINT_BYTES)).digest();

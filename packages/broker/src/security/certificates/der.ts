@@ -1,7 +1,7 @@
-// DER as far as certificates that we issue need it: writing, in the one form that there is for each value. Nothing is ever read with this: that is
-// OpenSSL's part.
+// A minimal DER encoder. Decoding is left to OpenSSL.
 //
-//   tag | length | content          a length below 128 is one byte, a longer one is 0x80 + how many bytes it has, and these
+// A value is a tag, a length and the content. A length below 128 takes one byte. A longer one is encoded as
+// 0x80 plus its byte count, followed by those bytes.
 
 const SEQUENCE = 0x30;
 const SET = 0x31;
@@ -27,18 +27,18 @@ function bytesOf(number: number): number[] {
 
 export const sequence = (...items: readonly Uint8Array[]): Buffer => tagged(SEQUENCE, ...items);
 export const set = (...items: readonly Uint8Array[]): Buffer => tagged(SET, ...items);
-/** `[n]` around whole values. */
+/** An explicit context tag `[n]`, which wraps complete values. */
 export const explicit = (n: number, ...items: readonly Uint8Array[]): Buffer =>
   tagged(CONSTRUCTED_CONTEXT | n, ...items);
-/** `[n]` in place of the tag that the value would have. */
+/** An implicit context tag `[n]`, which replaces the value's own tag. */
 export const implicit = (n: number, content: Uint8Array): Buffer => tagged(CONTEXT | n, content);
 
-/** Not negative, big end first. */
+/** Encodes a non-negative big-endian integer. */
 export function integer(bytes: Uint8Array): Buffer {
   let at = 0;
   while (at < bytes.length - 1 && bytes[at] === 0) at += 1;
   const least = bytes.subarray(at);
-  // A first bit that is set would make it negative.
+  // Prepend a zero if the high bit is set, to keep the value positive.
   return tagged(0x02, ...((least[0] ?? 0) >= 0x80 ? [Buffer.from([0]), least] : [least]));
 }
 
@@ -46,10 +46,10 @@ export const TRUE = tagged(0x01, Buffer.from([0xff]));
 export const octets = (content: Uint8Array): Buffer => tagged(0x04, content);
 export const text = (value: string): Buffer => tagged(0x0c, Buffer.from(value, 'utf8'));
 
-/** @param unused how many bits of the last byte do not count */
+/** @param unused the number of unused bits in the last byte */
 export const bits = (content: Uint8Array, unused = 0): Buffer => tagged(0x03, Buffer.from([unused]), content);
 
-/** `2.5.29.17` */
+/** Encodes a dotted object identifier such as `2.5.29.17`. */
 export function oid(dotted: string): Buffer {
   const [first = 0, second = 0, ...rest] = dotted.split('.').map(Number);
   const encoded = [first * 40 + second, ...rest].flatMap((part) => {
@@ -61,7 +61,7 @@ export function oid(dotted: string): Buffer {
   return tagged(0x06, Buffer.from(encoded));
 }
 
-/** As certificates have it: two digits for the year until 2049, four from then on. */
+/** Encodes UTCTime up to 2049 and GeneralizedTime after that, as RFC 5280 requires. */
 export function time(ms: number): Buffer {
   const digits = new Date(ms).toISOString().replace(/\.\d+Z$|[-:T]/g, '');
   return new Date(ms).getUTCFullYear() < 2050

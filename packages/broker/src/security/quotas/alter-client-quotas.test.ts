@@ -13,7 +13,7 @@ const alteration = (entity: Names, ops: Ops) => ({
   ops: ops.map(([key, value]) => ({ key, value: value ?? 0, remove: value === null })),
 });
 
-/** Why it was refused; '' when it was not. */
+/** Returns the error message, or an empty string on success. */
 function problemOf(entity: Names, ops: Ops): string {
   const { answer, changes } = alterClientQuotas(emptyImage(), [alteration(entity, ops)], {
     validateOnly: false,

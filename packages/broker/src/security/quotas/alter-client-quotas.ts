@@ -1,5 +1,5 @@
-// Decides AlterClientQuotas (KIP-546, KIP-612): for each entity the quotas that change, or why they cannot. Each entity succeeds or fails by
-// itself, as a whole; codes, texts and the order of the checks are Kafka's.
+// Computes the metadata changes for AlterClientQuotas (KIP-546, KIP-612). Each entity succeeds or fails
+// atomically, independently of the others. Error codes, messages and the order of checks follow Kafka.
 import { isIP } from 'node:net';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { MetadataChange } from '../../image/change.ts';
@@ -13,12 +13,11 @@ import type { MetadataImage } from '../../image/image.ts';
 import { refusal, SUCCESS, type Outcome } from '../../settings/outcome.ts';
 import { quotaValueProblem } from './quota-keys.ts';
 
-/** Entities that may have quotas: each is held in memory and in the metadata's snapshots. */
+/** Per cluster. Every entity is held in memory and in metadata snapshots. */
 export const MAX_QUOTA_ENTITIES = 10_000;
-/** Characters of a name in an entity. */
 export const MAX_ENTITY_NAME_LENGTH = 32_767;
 
-/** As in the request. */
+/** One entry of the request. */
 export interface QuotaAlteration {
   readonly entity: readonly { readonly entityType: string; readonly entityName: string | null }[];
   readonly ops: readonly { readonly key: string; readonly value: number; readonly remove: boolean }[];
@@ -33,7 +32,7 @@ interface Decision {
   readonly answer: readonly AlteredQuotas[];
 }
 
-/** For `MetadataStore.propose`. One answer an entity, in the order of the request. */
+/** For `MetadataStore.propose`. Returns one result per entity, in request order. */
 export function alterClientQuotas(
   image: MetadataImage,
   alterations: readonly QuotaAlteration[],
@@ -70,7 +69,7 @@ export function alterClientQuotas(
   return { changes: validateOnly ? [] : changes, answer: [...answers.values()] };
 }
 
-/** A type that is named twice has the last of its names, as in Kafka. */
+/** If an entity type is listed twice, the last name wins, as in Kafka. */
 function namesOf(entity: QuotaAlteration['entity']): ReadonlyMap<string, string | null> {
   return new Map(entity.map(({ entityType, entityName }) => [entityType, entityName]));
 }
@@ -112,7 +111,8 @@ function entityOf(names: ReadonlyMap<string, string | null>): QuotaEntity | Outc
     return invalid(
       'Invalid quota entity combination, IP entity should not be combined with User or ClientId',
     );
-  // Kafka looks a host name up as well; what it stands for may change at any time, so here an address is asked for.
+  // Kafka also resolves host names. Only IP addresses are accepted here, because a DNS result can change at
+  // any time.
   if (ip !== null && isIP(ip) === 0) return invalid(`${ip} is not a valid IP or resolvable host.`);
   return entity;
 }

@@ -77,7 +77,7 @@ describe('the quotas of clients', () => {
   it('hold back who lets the broker work too much, one window at most', () => {
     const world = new World();
     world.set({ 'client-id': 'c' }, { request_percentage: 1 });
-    // 100 ms in ten seconds are one percent.
+    // 100 ms in ten seconds is one percent.
     assert.equal(world.quotas.worked(CLIENT, 100, 0), 0);
     assert.equal(world.quotas.worked(CLIENT, 5, 0), 500);
     world.quotas.workedUnthrottled(CLIENT, 1000, 0);

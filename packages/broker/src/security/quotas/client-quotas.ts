@@ -1,25 +1,29 @@
-// The quotas that one broker enforces on its clients: what they produce, fetch and let it work, and how often they connect. Logic only; what
-// a throttle time means for the connection is the server's.
+// Enforces one broker's client quotas: produce and fetch rates, request time and connection rate. It only
+// computes throttle times. The network layer applies them.
 //
-//   metadata image -> QuotaLimits (worked out anew when quotas change)
-//   request -> limit of its client -> SampledRate of all who share the limit -> throttle time in ms, 0: none
+// For each request it looks up the client's limit in QuotaLimits, and records the usage in the SampledRate of
+// all clients that share that limit. Callers check `active` first, so nothing is measured while no quotas
+// exist.
 //
-// Without quotas nothing is measured: whoever handles a request asks `active` first and is done.
-//
-// Must stay true: memory is bounded by TrackedClients; a change of a quota holds from the next request on, for rates measured before too.
+// Invariants:
+// - TrackedClients bounds the memory.
+// - A quota change applies from the next request, including to usage that was measured before it.
 import type { MetadataImage } from '../../image/image.ts';
 import { CONSUMER_BYTE_RATE, PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE } from './quota-keys.ts';
 import { plainAddress, QuotaLimits, type FoundLimit, type QuotaClient } from './quota-limits.ts';
 import { SampledRate } from './sampled-rate.ts';
 import { TrackedClients } from './tracked-clients.ts';
 
-/** Over how much time rates are taken (`quota.window.num`, `quota.window.size.seconds`). */
+/** The measurement period: `quota.window.num` windows of `quota.window.size.seconds`. */
 export interface QuotaWindows {
   readonly number: number;
   readonly sizeMs: number;
 }
 
-/** Each has rates of its own: produced, fetched, time of requests, connections, and partitions made and deleted (MutationQuotas). */
+/**
+ * The quota types that are tracked separately: produce, fetch, request time, connections and partition
+ * mutations.
+ */
 export const QUOTA_KINDS = 5;
 
 type Rates = TrackedClients<SampledRate>;
@@ -35,8 +39,8 @@ export class ClientQuotas {
   readonly #connections: Rates;
 
   /**
-   * @param image the one of now
-   * @param ratesBytes what the rates of each kind of quota may take in memory
+   * @param image returns the current metadata image
+   * @param ratesBytes the memory limit for each quota type
    */
   constructor(image: () => MetadataImage, windows: QuotaWindows, ratesBytes: number) {
     this.#image = image;
@@ -47,20 +51,23 @@ export class ClientQuotas {
     this.#connections = new TrackedClients(ratesBytes);
   }
 
-  /** Whether there are any quotas. */
+  /** True if any quota is defined. */
   get active(): boolean {
     const { clientQuotas } = this.#image();
     if (clientQuotas !== this.#quotas) this.#refresh(clientQuotas);
     return clientQuotas.size > 0;
   }
 
-  /** Counts a produce request of so many bytes; how long its client has to be held back, in ms. */
+  /** Records a Produce request and returns the throttle time in ms. */
   produced(client: QuotaClient, bytes: number, nowMs: number): number {
     const found = this.#limits.find(PRODUCER_BYTE_RATE, client);
     return found === undefined ? 0 : this.#record(this.#produced, client, found, bytes, nowMs);
   }
 
-  /** The most bytes of one fetch that do not exceed the quota by themselves; Infinity without a quota. */
+  /**
+   * Returns the largest fetch response that does not exceed the quota on its own, or Infinity without a
+   * quota.
+   */
   fetchable(client: QuotaClient): number {
     const found = this.#limits.find(CONSUMER_BYTE_RATE, client);
     if (found === undefined) return Number.POSITIVE_INFINITY;
@@ -68,8 +75,9 @@ export class ClientQuotas {
   }
 
   /**
-   * Counts an answer to a fetch; how long its client has to be held back first, in ms. A client that got nothing for a while gets its answer, however
-   * large: a batch above `fetchable` would never be read otherwise. It pays for that with its next fetch.
+   * Records a fetch response and returns the throttle time in ms. A client that has been idle is never
+   * throttled, because it could otherwise never read a batch larger than `maxFetchBytes`. Its next fetch is
+   * throttled instead.
    */
   fetched(client: QuotaClient, bytes: number, nowMs: number): number {
     const found = this.#limits.find(CONSUMER_BYTE_RATE, client);
@@ -79,14 +87,14 @@ export class ClientQuotas {
     return quiet ? 0 : excessMs;
   }
 
-  /** The answer that was counted has not been sent. */
+  /** Undoes `recordFetch` for a response that was not sent. */
   notFetched(client: QuotaClient, bytes: number, nowMs: number): void {
     const found = this.#limits.find(CONSUMER_BYTE_RATE, client);
     if (found !== undefined)
       this.#rate(this.#fetched, found.sharedBy, client.principal, nowMs).record(-bytes, nowMs);
   }
 
-  /** Counts time that the broker worked for the client; how long it has to be held back, in ms, at most one window. */
+  /** Records request processing time and returns the throttle time in ms, capped at one window. */
   worked(client: QuotaClient, workMs: number, nowMs: number): number {
     const found = this.#limits.find(REQUEST_PERCENTAGE, client);
     if (found === undefined) return 0;
@@ -96,7 +104,7 @@ export class ClientQuotas {
     );
   }
 
-  /** Counts time like `worked`, for a request that is not held back itself: the next one may be. */
+  /** Records processing time without throttling this request. It counts towards the next one. */
   workedUnthrottled(client: QuotaClient, workMs: number, nowMs: number): void {
     const found = this.#limits.find(REQUEST_PERCENTAGE, client);
     if (found === undefined) return;
@@ -106,7 +114,10 @@ export class ClientQuotas {
     );
   }
 
-  /** A connection from the address: 0: it may be served; else it is not counted and has to be closed after so many ms, at most one window. */
+  /**
+   * Records a new connection. Returns 0 if it may be served. Otherwise the connection is not counted, and
+   * must be closed after the returned delay in ms (at most one window).
+   */
   connected(address: string, nowMs: number): number {
     const limit = this.#limits.connectionRate(address);
     if (limit === undefined) return 0;
@@ -146,7 +157,7 @@ export class ClientQuotas {
   }
 }
 
-/** The rate of this, a second, is the percentage of the time. */
+/** Scales a duration so that its rate per second is a percentage. */
 function percentOfSecond(ms: number): number {
   return ms / 10;
 }

@@ -1,4 +1,4 @@
-// Answers DescribeClientQuotas (KIP-546): the quotas of the entities that a filter names. Codes, texts and the order of the checks are Kafka's.
+// Implements DescribeClientQuotas (KIP-546). Error codes, messages and the order of checks follow Kafka.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   isQuotaEntityType,
@@ -12,17 +12,17 @@ const MATCH_EXACT = 0;
 const MATCH_DEFAULT = 1;
 const MATCH_SPECIFIED = 2;
 
-/** As in the request. */
+/** One component of the request's filter. */
 export interface FilterComponent {
   readonly entityType: string;
   readonly matchType: number;
   readonly match: string | null;
 }
 
-/** What an entity has to have for each type: this name (null: the default), or any. */
+/** For each entity type, the required name (null for the default entity), or any name. */
 type Filter = ReadonlyMap<QuotaEntityType, { readonly any: boolean; readonly name: string | null }>;
 
-/** @param strict only entities that have no other types than the filter */
+/** @param strict match only entities that have no types other than those in the filter */
 export function describeClientQuotas(
   image: MetadataImage,
   components: readonly FilterComponent[],

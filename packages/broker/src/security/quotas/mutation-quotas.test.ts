@@ -7,7 +7,7 @@ import { MutationQuotas } from './mutation-quotas.ts';
 
 const CLIENT = { principal: 'ANONYMOUS', clientId: 'c' };
 
-/** Two partitions a second; up to 22 saved up. */
+/** Two partitions per second, with a burst of 22. */
 function world(): { quotas: MutationQuotas; wait: (ms: number) => void } {
   let nowMs = 0;
   const image = applyChange(emptyImage(), {

@@ -1,11 +1,14 @@
-// How many partitions a client may create and delete (KIP-599): a bucket of permits for each who has a limit, one permit a partition.
+// Limits the rate at which a client creates and deletes partitions (KIP-599), using a token bucket with one
+// token per partition.
 //
-//   strict      (versions of the requests that know THROTTLING_QUOTA_EXCEEDED): while permits are owed a change is refused
-//   permissive  (older versions): every change is made, and the connection is held back until the debt is paid off
+// - Strict mode, for request versions that support THROTTLING_QUOTA_EXCEEDED: a mutation is rejected while
+//   the bucket is negative.
+// - Permissive mode, for older versions: every mutation is applied, and the connection is throttled until the
+//   bucket recovers.
 //
-// Both let a change through whole as long as nothing is owed before it, however many partitions it has.
+// In both modes, a mutation of any size is allowed if the bucket is not negative beforehand.
 //
-// One for the whole process: in Kafka too it is the controller that counts, whichever broker was asked.
+// There is one instance per process. In Kafka, too, the controller enforces this quota across brokers.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock } from '@moldau/runtime';
 import type { MetadataImage } from '../../image/image.ts';
@@ -25,8 +28,9 @@ export class MutationQuotas {
   readonly #buckets: TrackedClients<TokenBucket>;
 
   /**
-   * @param windows `controller.quota.window.num`, `controller.quota.window.size.seconds`: so much time may be saved up
-   * @param bucketsBytes what the buckets may take in memory
+   * @param windows `controller.quota.window.num` and `controller.quota.window.size.seconds`, which determine
+   *   the burst size
+   * @param bucketsBytes the memory limit for the buckets
    */
   constructor(image: () => MetadataImage, windows: QuotaWindows, clock: Clock, bucketsBytes: number) {
     this.#buckets = new TrackedClients(bucketsBytes);
@@ -35,7 +39,7 @@ export class MutationQuotas {
     this.#clock = clock;
   }
 
-  /** The quota for one request of the client; undefined: it has none. */
+  /** Returns the quota for one request, or undefined if the client has none. */
   for(client: QuotaClient, strict: boolean): MutationQuota | undefined {
     const { clientQuotas } = this.#image();
     if (clientQuotas !== this.#quotas) {
@@ -62,7 +66,7 @@ interface Terms {
   readonly strict: boolean;
 }
 
-/** The quota of one request on its way. */
+/** The mutation quota of one request. */
 export class MutationQuota {
   readonly #bucket: TokenBucket;
   readonly #terms: Terms;
@@ -76,14 +80,17 @@ export class MutationQuota {
     this.#clock = clock;
   }
 
-  /** The request is decided (again): what an earlier decision took is given back. */
+  /** Call this before each attempt at the request. It refunds the tokens that an earlier attempt took. */
   begin(): void {
     if (this.#taken > 0) this.#take(-this.#taken);
     this.#taken = 0;
     this.#exceeded = false;
   }
 
-  /** Takes permits for a change of so many partitions; why the change must not be made, undefined when it may. */
+  /**
+   * Takes tokens for a mutation of this many partitions. Returns the error if the quota is exceeded, else
+   * undefined.
+   */
   take(partitions: number): Outcome | undefined {
     if (this.#terms.strict && this.#tokens() < 0) {
       this.#exceeded = true;
@@ -95,7 +102,7 @@ export class MutationQuota {
     return undefined;
   }
 
-  /** How long the client is held back, in ms, from now. */
+  /** The current throttle time. */
   get throttleMs(): number {
     return this.#exceeded ? Math.max(0, Math.ceil((-this.#tokens() / this.#terms.rate) * 1000)) : 0;
   }

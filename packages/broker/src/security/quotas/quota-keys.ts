@@ -1,18 +1,18 @@
-// What can be limited, as administrators name it, and which values each limit takes.
+// The quota config keys and their valid values.
 import type { QuotaEntity } from '../../image/client-quota-entity.ts';
 
-/** Bytes a second that a client may produce. */
+/** Bytes per second that a client may produce. */
 export const PRODUCER_BYTE_RATE = 'producer_byte_rate';
-/** Bytes a second that a client may fetch. */
+/** Bytes per second that a client may fetch. */
 export const CONSUMER_BYTE_RATE = 'consumer_byte_rate';
-/** Percent of the broker's time that a client's requests may take. */
+/** The percentage of the broker's time that a client's requests may use. */
 export const REQUEST_PERCENTAGE = 'request_percentage';
-/** Partitions a second that a client may create and delete. */
+/** Partitions per second that a client may create or delete. */
 export const CONTROLLER_MUTATION_RATE = 'controller_mutation_rate';
-/** Connections a second that an address may open. */
+/** Connections per second that an address may open. */
 export const CONNECTION_CREATION_RATE = 'connection_creation_rate';
 
-/** The quotas of users and client ids. */
+/** The quotas that apply to users and client IDs. */
 export type ClientQuotaKey =
   | typeof PRODUCER_BYTE_RATE
   | typeof CONSUMER_BYTE_RATE
@@ -31,16 +31,19 @@ const ADDRESS_QUOTAS: ReadonlyMap<string, QuotaType> = new Map<string, QuotaType
   [CONNECTION_CREATION_RATE, 'INT'],
 ]);
 
-/** Java's: what is larger does not fit the type. The largest long is not a double; the nearest one is let through, as in Java. */
+/**
+ * The maximum of each Java type. Long.MAX_VALUE is not representable as a double, so the nearest double is
+ * accepted, as in Java.
+ */
 const LARGEST: Readonly<Record<QuotaType, number>> = {
   INT: 2 ** 31 - 1,
   LONG: 2 ** 63,
   DOUBLE: Number.MAX_VALUE,
 };
-/** A double this near to a whole number is one. */
+/** The tolerance for treating a double as an integer. */
 const FRACTION = 1e-6;
 
-/** Why the entity cannot have this quota; undefined when it can. */
+/** Returns the error message if the quota is invalid for the entity, else undefined. */
 export function quotaValueProblem(entity: QuotaEntity, key: string, value: number): string | undefined {
   const type = (entity.ip === undefined ? CLIENT_QUOTAS : ADDRESS_QUOTAS).get(key);
   if (type === undefined) return `Invalid configuration key ${key}`;

@@ -4,7 +4,7 @@ import { applyChanges, emptyImage } from '../../image/apply-change.ts';
 import type { QuotaEntity } from '../../image/client-quota-entity.ts';
 import { QuotaLimits } from './quota-limits.ts';
 
-/** Limits of producer_byte_rate by their place in the order of resolution. */
+/** Entities in order of precedence. */
 const ORDER: readonly QuotaEntity[] = [
   { user: 'u', 'client-id': 'c' },
   { user: 'u', 'client-id': null },

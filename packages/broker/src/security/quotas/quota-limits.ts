@@ -1,16 +1,17 @@
-// Which limit holds for a client, and with whom it shares it: the quotas of the metadata, ready to be looked up. The most specific quota
-// wins, in Kafka's order:
+// Resolves the quota that applies to a client, and which clients share it. The most specific quota wins, in
+// Kafka's order:
 //
-//   1 user, client id            shared by all connections of that user with that client id
-//   2 user, default client id    likewise: each client id of the user has the limit for itself
-//   3 user                       shared by all connections of the user
-//   4 default user, client id    like 1
-//   5 default user and client id like 1
-//   6 default user               like 3
-//   7 client id                  shared by all connections with that client id, whoever they are
-//   8 default client id          like 7
+//   quota defined for                     shared by connections with the same
+//   1. user and client ID                 user and client ID
+//   2. user and default client ID         user and client ID
+//   3. user                               user
+//   4. default user and client ID         user and client ID
+//   5. default user, default client ID    user and client ID
+//   6. default user                       user
+//   7. client ID                          client ID
+//   8. default client ID                  client ID
 //
-// A connection without a client id has quotas of users only.
+// Only user quotas apply to a connection without a client ID.
 import { isIPv4 } from 'node:net';
 import type { QuotaEntity } from '../../image/client-quota-entity.ts';
 import type { MetadataImage } from '../../image/image.ts';
@@ -23,7 +24,7 @@ import {
   type ClientQuotaKey,
 } from './quota-keys.ts';
 
-/** Who sends a request, as far as quotas tell clients apart. */
+/** The attributes of a client that quotas depend on. */
 export interface QuotaClient {
   /** The name of the authenticated user. */
   readonly principal: string;
@@ -32,19 +33,19 @@ export interface QuotaClient {
 
 export interface FoundLimit {
   readonly limit: number;
-  /** The same text for all who share the limit. */
+  /** A key that is equal for all clients that share the limit. */
   readonly sharedBy: string;
 }
 
 interface UserLimits {
   own: number | undefined;
-  /** By client id; null: the default. */
+  /** Keyed by client ID. null is the default client ID. */
   readonly clients: Map<string | null, number>;
 }
 
-/** The limits of one key. */
+/** All limits for one quota key. */
 class KeyLimits {
-  /** By user; null: the default. */
+  /** Keyed by user. null is the default user. */
   readonly users = new Map<string | null, UserLimits>();
   readonly clients = new Map<string | null, number>();
 
@@ -83,14 +84,14 @@ function sharedByUser(principal: string): string {
   return `u${principal}`;
 }
 
-/** The length keeps names apart, whatever they contain. */
+/** The length prefix makes the key unambiguous. */
 function sharedByBoth(principal: string, clientId: string): string {
   return `b${principal.length}:${principal}${clientId}`;
 }
 
 export class QuotaLimits {
   readonly #keys: Readonly<Record<ClientQuotaKey, KeyLimits | undefined>>;
-  /** Connections a second, by address; null: the default. */
+  /** Connections per second, keyed by address. null is the default. */
   readonly #addresses = new Map<string | null, number>();
 
   constructor(quotas: MetadataImage['clientQuotas']) {
@@ -114,12 +115,12 @@ export class QuotaLimits {
     }
   }
 
-  /** The limit that holds for the client; undefined: none. */
+  /** Returns the limit that applies to the client, or undefined if there is none. */
   find(key: ClientQuotaKey, client: QuotaClient): FoundLimit | undefined {
     return this.#keys[key]?.find(client);
   }
 
-  /** How many connections a second the address may open; undefined: any number. */
+  /** Returns the address's limit in connections per second, or undefined if there is none. */
   connectionRate(address: string): number | undefined {
     return this.#addresses.get(plainAddress(address)) ?? this.#addresses.get(null);
   }
@@ -127,7 +128,7 @@ export class QuotaLimits {
 
 const MAPPED_PREFIX = '::ffff:';
 
-/** An IPv4 address that came over an IPv6 socket, as the IPv4 address it is. */
+/** Converts an IPv4-mapped IPv6 address to IPv4. */
 export function plainAddress(address: string): string {
   const rest = address.slice(MAPPED_PREFIX.length);
   return address.startsWith(MAPPED_PREFIX) && isIPv4(rest) ? rest : address;

@@ -10,7 +10,7 @@ describe('a sampled rate', () => {
     assert.equal(rate.spanMs(0), 10_000);
     assert.equal(rate.rate(0), 100);
     assert.equal(rate.rate(500), 1000 / 10.5);
-    // Within the first ten seconds a full window replaces one that was assumed.
+    // During the first ten seconds, each real window replaces an assumed one.
     assert.equal(rate.spanMs(1000), 10_000);
   });
 
@@ -58,7 +58,7 @@ describe('a sampled rate', () => {
             rate.record(value, nowMs);
             nowMs += pauseMs + rate.excessMs(limit, nowMs);
           }
-          // What a client may have in advance: the windows it was quiet in; and the last call, which nothing has paid for yet.
+          // Allow for the initial burst, and for the last call, which has not been paid for yet.
           const allowed = limit * (nowMs / 1000 + windows) + 100_000;
           assert.ok(sum <= allowed, `${sum} of ${allowed} in ${nowMs} ms`);
         },

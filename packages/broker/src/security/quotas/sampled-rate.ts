@@ -1,16 +1,14 @@
-// How much of something there was a second, over the last windows: what quotas are measured by. It is Kafka's way of counting, so that a
-// client gets the same rate and the same throttle times as there.
+// A per-second rate over a sliding set of sample windows. It follows Kafka's algorithm, so clients see the
+// same rates and throttle times.
 //
-//   | oldest |        |        | current |      `windows` of `windowMs` each, and one more that reaches into the oldest
-//                                    now
+// The rate is always computed over at least `windows - 1` full windows, so a client that has been idle may
+// burst.
 //
-// A rate is never taken over less than `windows - 1` full windows: a client that was quiet may first use what it has saved up.
-//
-// Must stay true: memory is `windows + 1` samples, however much is recorded.
+// Invariants: at most `windows + 1` samples are stored. The extra one overlaps the oldest window.
 
-// There may be thousands: the samples are plain numbers in one array, a third of what objects take.
+// There may be thousands of rates. A flat number array needs a third of the memory of sample objects.
 
-/** Of a sample: when it began, when it was last counted into, the sum. */
+/** The fields of a sample: start time, time of the last update, and sum. */
 const START = 0;
 const LAST = 1;
 const VALUE = 2;
@@ -20,19 +18,19 @@ export class SampledRate {
   readonly #windows: number;
   readonly #windowMs: number;
   readonly #samples: number[] = [];
-  /** Where the current sample begins. */
+  /** The array index of the current sample. */
   #current = 0;
 
   /**
-   * @param windows how many are looked at (`quota.window.num`)
-   * @param windowMs how long each is (`quota.window.size.seconds`)
+   * @param windows the number of windows (`quota.window.num`)
+   * @param windowMs the length of each window (`quota.window.size.seconds`)
    */
   constructor(windows: number, windowMs: number) {
     this.#windows = windows;
     this.#windowMs = windowMs;
   }
 
-  /** Counts `value`; a negative one takes back what was counted. Times never go back. */
+  /** Records `value`. A negative value undoes an earlier one. `nowMs` must never decrease. */
   record(value: number, nowMs: number): void {
     const samples = this.#samples;
     if (samples.length === 0) this.#reset(0, nowMs);
@@ -44,7 +42,7 @@ export class SampledRate {
     samples[this.#current + LAST] = nowMs;
   }
 
-  /** A second. */
+  /** Returns the rate per second. */
   rate(nowMs: number): number {
     const spanMs = this.spanMs(nowMs);
     let sum = 0;
@@ -52,7 +50,7 @@ export class SampledRate {
     return sum / (spanMs / 1000);
   }
 
-  /** The time over which the rate is taken. */
+  /** Returns the duration over which the rate is computed. */
   spanMs(nowMs: number): number {
     const keptMs = this.#windows * this.#windowMs;
     let oldestMs = nowMs;
@@ -65,7 +63,9 @@ export class SampledRate {
     return Math.max(1, elapsedMs + Math.max(0, missing) * this.#windowMs);
   }
 
-  /** How long nothing may be recorded until the rate is down to `limit`; 0 when it is not above. */
+  /**
+   * Returns how long the client must pause for the rate to fall to `limit`, or 0 if it is within the limit.
+   */
   excessMs(limit: number, nowMs: number): number {
     const rate = this.rate(nowMs);
     return rate <= limit ? 0 : Math.round(((rate - limit) / limit) * this.spanMs(nowMs));

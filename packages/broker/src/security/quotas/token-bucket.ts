@@ -1,22 +1,21 @@
-// Permits that come at a steady rate and may be saved up to a bound. Kafka measures changes of the controller by it (KIP-599), because
-// a sampled rate treats bursts badly: one large burst stays in its windows, and the client waits far longer than its excess is worth.
-//
-// More may be taken than there is: the debt has to be paid off before anything is taken again.
+// A token bucket that may go negative. Kafka uses one for controller mutations (KIP-599), because a sampled
+// rate handles bursts badly: a large burst stays in its windows and throttles the client for too long.
 
 export class TokenBucket {
   #tokens: number;
   #updatedMs: number;
 
-  /** Full at the start. */
+  /** The bucket starts full. */
   constructor(burst: number, nowMs: number) {
     this.#tokens = burst;
     this.#updatedMs = nowMs;
   }
 
   /**
-   * What is there; below 0: what is owed.
-   * @param rate permits a second
-   * @param burst the most that is saved up
+   * Returns the current tokens. A negative number is a debt.
+   *
+   * @param rate tokens per second
+   * @param burst the capacity of the bucket
    */
   tokens(rate: number, burst: number, nowMs: number): number {
     this.#tokens = Math.min(burst, this.#tokens + (rate * (nowMs - this.#updatedMs)) / 1000);
@@ -24,7 +23,7 @@ export class TokenBucket {
     return this.#tokens;
   }
 
-  /** Takes permits; a negative number gives them back. */
+  /** Takes tokens. A negative number returns them. */
   take(permits: number, rate: number, burst: number, nowMs: number): void {
     this.#tokens = Math.min(burst, this.tokens(rate, burst, nowMs) - permits);
   }

@@ -1,24 +1,25 @@
-// What a mechanism of SASL is to the broker: messages of the client go in, and after each it says how it goes on.
+// The interface that SASL mechanisms implement. A mechanism consumes one client message at a time and returns
+// the next step.
 import type { StoredCredential } from '../revocation.ts';
 
 export type Step =
-  /** More is to come. */
+  /** The client must send another message. */
   | { readonly kind: 'challenge'; readonly answer: Uint8Array }
   | {
       readonly kind: 'accepted';
       readonly answer: Uint8Array;
       readonly user: string;
-      /** What proves it is good until then, in ms since 1970. */
+      /** When the credential expires, in ms since the Unix epoch. */
       readonly untilMs?: number | undefined;
-      /** By a delegation token, with which one gets no others. */
+      /** True if the client used a delegation token. It then cannot create further tokens. */
       readonly byToken?: boolean;
       /** The credential that was verified, if it is stored in the metadata and can therefore be revoked. */
       readonly credential?: StoredCredential | undefined;
     }
-  /** With what the client is told; undefined: no more than that its credentials are not valid. */
+  /** `reason` is sent to the client. Without it, the client gets a generic "invalid credentials" message. */
   | { readonly kind: 'refused'; readonly reason?: string };
 
-/** One login. */
+/** The server side of one authentication attempt. */
 export interface Exchange {
   next(message: Uint8Array): Step | Promise<Step>;
 }

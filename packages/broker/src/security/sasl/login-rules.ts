@@ -1,4 +1,4 @@
-// How one logs in at each listener, put together from its settings and the users that are kept.
+// Builds a listener's SASL mechanisms from its config and the stored credentials.
 import type { Clock } from '@moldau/runtime';
 import { ScramMechanism, scramKey } from '../../image/scram-credential.ts';
 import type { MechanismSettings, SaslSettings } from '../../settings/sasl-settings.ts';
@@ -16,20 +16,20 @@ import { plainExchange } from './plain.ts';
 import { scramExchange, type ScramHash } from './scram.ts';
 
 const NONCE_BYTES = 24;
-/** Users who do not exist look like one of the first so many who do. */
+/** A fake SCRAM credential for an unknown user is modelled on one of this many real users. */
 const MODEL_USERS = 32;
 
 export interface LoginSurroundings extends TokenLoginSurroundings {
   readonly clock: Clock;
   readonly failureDelayMs: () => number;
-  /** Reads the keys that sign tokens. */
+  /** Fetches the JWKS. */
   readonly readUrl: ReadUrl;
   readonly logger: Logger;
-  /** Undefined: there are no other processes. */
+  /** Undefined unless the broker runs in cluster mode. */
   readonly members: Membership | undefined;
 }
 
-/** @param sasl undefined: nobody is asked to log in */
+/** @param sasl undefined if the listener does not require SASL */
 export function loginRulesOf(sasl: SaslSettings | undefined, surroundings: LoginSurroundings): LoginRules {
   const { clock, failureDelayMs, image, members, random } = surroundings;
   const mechanisms = new Map(
@@ -61,13 +61,14 @@ function beginOf(
     const kept = new KeptPasswords(image, salt, random);
     return ({ address }) =>
       plainExchange(async (user, password) => {
-        // Looked up first: if the credential changes during the check, Login rejects the outdated one.
+        // Look the credential up first. If it changes during the check, SaslAuthenticator rejects the
+        // outdated one.
         const credential = kept.find(user);
         return (await kept.check(user, password, address)) && (credential ?? false);
       });
   }
   if (name === 'OAUTHBEARER') {
-    // Loaded only where tokens are taken.
+    // Loaded only if OAUTHBEARER is enabled.
     const tokens = import('./signed-tokens.ts').then(
       ({ SignedTokens }) => new SignedTokens(oauth as OauthSettings, surroundings),
     );

@@ -18,7 +18,9 @@ const accepted = (user: string, untilMs?: number): Step => ({
   untilMs,
 });
 
-/** What happens at which time, and what came of it: the state, the error, and how long the login lasts. */
+/**
+ * Applies timed events. Returns the state, the error, and the error message or session lifetime after each.
+ */
 function transcript(...events: (readonly [number, string | Step])[]): string[] {
   let state: LoginState = { at: 'handshake' };
   return events.map(([ms, what]) => {

@@ -1,24 +1,31 @@
-// How far the login of a connection is (KIP-43, KIP-152, KIP-368), as a function from state and event to state and answer.
+// The SASL state machine of a connection (KIP-43, KIP-152, KIP-368), as a pure function.
 //
-//   handshake --SaslHandshake--> exchange --accepted--> in --SaslHandshake--> exchange ...   a login that lasts for a time only is made anew,
-//       |                           |                    |                                   on the same connection, by the same user
-//       +-- mechanism not offered --+-- refused --> out  +-- its time is over --> out
+//   handshake --SaslHandshake--> exchange --accepted--> authenticated
+//       |                         |    ^                      |
+//       | unsupported mechanism   |    +----SaslHandshake-----+   (reauthentication)
+//       v                         | rejected
+//     failed <--------------------+
 //
-// Must stay true: `in` is reached by an accepted exchange alone; nothing leads out of `out`, whose connection ends when the answer has left.
+// A session that has a lifetime must reauthenticate on the same connection, as the same user. After it
+// expires, only SaslHandshake is allowed.
+//
+// Invariants:
+// - Only an accepted exchange leads to `authenticated`.
+// - `failed` is final. The connection closes once the response has been sent.
 import { ApiKey } from '@moldau/protocol';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Step } from './exchange.ts';
 import { PEER_MECHANISM } from './membership.ts';
 
-/** Who logs in more often than that is told that his state is wrong, as in Kafka. */
+/** Reauthenticating more often than this returns ILLEGAL_SASL_STATE, as in Kafka. */
 const LEAST_BETWEEN_LOGINS_MS = 1000;
 
 export interface Session {
   readonly user: string;
   readonly mechanism: string;
-  /** See Step. */
+  /** See SaslStep. */
   readonly byToken: boolean;
-  /** By the monotonic clock; undefined: as long as the connection. */
+  /** On the monotonic clock. Undefined if the session does not expire. */
   readonly endsMs: number | undefined;
 }
 
@@ -27,10 +34,13 @@ export type LoginState =
   | {
       readonly at: 'exchange';
       readonly mechanism: string;
-      /** Messages come in SaslAuthenticate requests; false: as they are, each with its length, for clients of before 2018. */
+      /**
+       * True if tokens are wrapped in SaslAuthenticate requests. False for SaslHandshake v0 clients, which
+       * send raw length-prefixed tokens.
+       */
       readonly framed: boolean;
       readonly begunMs: number;
-      /** The login that this one follows. */
+      /** The current session, if this is a reauthentication. */
       readonly before: Session | undefined;
     }
   | { readonly at: 'in'; readonly session: Session; readonly begunMs: number }
@@ -44,22 +54,22 @@ export interface LoginAnswer {
   readonly errorCode: ErrorCode;
   readonly errorMessage: string | null;
   readonly message: Uint8Array;
-  /** How long the login lasts, in ms; 0: as long as the connection. */
+  /** The session lifetime, or 0 if the session does not expire. */
   readonly lifetimeMs: number;
 }
 
 export interface LoginTime {
   readonly monotonicMs: number;
-  /** Since 1970. */
+  /** Since the Unix epoch. */
   readonly nowMs: number;
 }
 
 export interface Offered {
-  /** Mechanisms by name. */
+  /** Keyed by mechanism name. */
   readonly mechanisms: ReadonlyMap<string, { readonly maxReauthMs: number }>;
 }
 
-/** Of who need not log in. */
+/** The state on a listener that does not require SASL. */
 export const OPEN: LoginState = {
   at: 'in',
   session: { user: 'ANONYMOUS', mechanism: '', byToken: false, endsMs: undefined },
@@ -73,7 +83,7 @@ export interface Advanced {
 
 const NOTHING = Buffer.alloc(0);
 
-/** Whether the API may be asked now. */
+/** Returns true if the API is allowed in this state. */
 export function admits(state: LoginState, apiKey: number, monotonicMs: number): boolean {
   switch (state.at) {
     case 'handshake':
@@ -104,7 +114,7 @@ function handshake(
   { mechanisms }: Offered,
   { monotonicMs }: LoginTime,
 ): Advanced {
-  // Where clients need not log in, other brokers do.
+  // Other brokers authenticate even on listeners that do not require SASL.
   const again = state.at === 'in' && !(state === OPEN && mechanism === PEER_MECHANISM) ? state : undefined;
   const tooEarly =
     again !== undefined &&

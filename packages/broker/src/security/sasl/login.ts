@@ -1,6 +1,7 @@
-// The login of one connection: the state (login-state.ts) with the exchange that is under way.
+// Authenticates one connection by driving the state machine (login-state.ts) and the current SASL exchange.
 //
-// Must stay true: whoever is refused waits for his answer, and so does the client behind him: guessing is slow, and tells nothing by its time.
+// Invariants: the response to a failed attempt is delayed, which slows password guessing and masks timing
+// differences.
 import type { Clock } from '@moldau/runtime';
 import { emptyImage } from '../../image/apply-change.ts';
 import type { MetadataImage } from '../../image/image.ts';
@@ -9,25 +10,25 @@ import { refused, type Exchange } from './exchange.ts';
 import { admits, advance, OPEN, type LoginAnswer, type LoginEvent, type LoginState } from './login-state.ts';
 import { PEER_MECHANISM } from './membership.ts';
 
-/** The other end of a connection, as far as the connection tells. */
+/** The remote end of a connection. */
 export interface Caller {
   readonly address: string;
-  /** See SecuredPeer; empty without TLS. */
+  /** The TLS channel binding (see `SecuredPeer`). Empty without TLS. */
   readonly binding: () => Uint8Array;
 }
 
-/** A mechanism as a listener offers it. */
+/** A mechanism that is enabled on a listener. */
 export interface OfferedMechanism {
-  /** See MechanismSettings. */
+  /** `connections.max.reauth.ms`. 0 means no limit. */
   readonly maxReauthMs: number;
   begin(caller: Caller): Exchange;
 }
 
-/** How one logs in at a listener. */
+/** How clients authenticate on a listener. */
 export interface LoginRules {
-  /** Nobody is asked to log in. */
+  /** True if the listener does not require SASL. */
   readonly open: boolean;
-  /** By name, in the order in which clients are told of them. */
+  /** Keyed by name, in the order in which they are advertised. */
   readonly mechanisms: ReadonlyMap<string, OfferedMechanism>;
   /** `connection.failed.authentication.delay.ms` */
   readonly failureDelayMs: () => number;
@@ -36,7 +37,7 @@ export interface LoginRules {
   readonly image: () => MetadataImage;
 }
 
-/** Kafka's name for who has not authenticated. */
+/** Kafka's user name for an unauthenticated client. */
 export const ANONYMOUS = 'ANONYMOUS';
 
 const NOBODY: Caller = { address: '', binding: () => Buffer.alloc(0) };
@@ -55,14 +56,14 @@ export class Login {
     this.#state = rules.open ? OPEN : { at: 'handshake' };
   }
 
-  /** The name of the user, once there is one. */
+  /** The user name, or undefined before the first successful authentication. */
   get user(): string | undefined {
     const state = this.#state;
     if (state.at === 'in') return state.session.user;
     return state.at === 'exchange' ? state.before?.user : undefined;
   }
 
-  /** He has shown a delegation token, not a password. */
+  /** True if the client authenticated with a delegation token. */
   get byToken(): boolean {
     return this.#state.at === 'in' && this.#state.session.byToken;
   }
@@ -76,27 +77,27 @@ export class Login {
     return validUntilMs(image ?? this.#rules.image(), this.#credential);
   }
 
-  /** Somebody is logged in, or nobody need be. */
+  /** True if the client has authenticated, or the listener does not require it. */
   get done(): boolean {
     return this.#state.at === 'in';
   }
 
-  /** It has failed for good: the connection ends. */
+  /** True if authentication failed. The connection must be closed. */
   get failed(): boolean {
     return this.#state.at === 'out';
   }
 
-  /** The next frame is a message of the mechanism, without a header. */
+  /** True if the next frame is a raw SASL token without a Kafka header. */
   get expectsBareMessage(): boolean {
     return this.#state.at === 'exchange' && !this.#state.framed;
   }
 
-  /** Names of mechanisms. */
+  /** The mechanisms that are advertised to clients. */
   get offered(): string[] {
     return [...this.#rules.mechanisms.keys()].filter((name) => name !== PEER_MECHANISM);
   }
 
-  /** Whether the API may be asked now. */
+  /** Returns true if the API is allowed in the current state. */
   admits(apiKey: number): boolean {
     return admits(this.#state, apiKey, this.#rules.clock.monotonic());
   }
@@ -109,7 +110,7 @@ export class Login {
     return true;
   }
 
-  /** @param framed messages will come in SaslAuthenticate requests */
+  /** @param framed true if tokens will be wrapped in SaslAuthenticate requests */
   async handshake(mechanism: string, framed: boolean): Promise<LoginAnswer> {
     const answer = await this.#advance({ kind: 'handshake', mechanism, framed });
     if (this.#state.at === 'exchange')
@@ -141,6 +142,6 @@ export class Login {
   }
 }
 
-/** Of who need not log in. */
+/** Creates an authenticator for a listener that does not require SASL. */
 export const openLogin = (clock: Clock): Login =>
   new Login({ open: true, mechanisms: new Map(), clock, failureDelayMs: () => 0, image: emptyImage }, NOBODY);

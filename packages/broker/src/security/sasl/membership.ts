@@ -1,26 +1,29 @@
-// How processes of one cluster prove to each other that they belong to it, without anybody having set a password: each has a secret of its own, which only
-// the others can look up (metadata/postgres/sessions.ts).
+// Mutual authentication between the processes of a cluster, with no configured password. Each process has its
+// own secret, which only cluster members can look up (metadata/postgres/sessions.ts).
 //
-//   who asks    ID NONCE                      who is asked    NONCE PROOF("asked", ...)
-//   who asks    PROOF("asks", ...)
+//   initiator:  ID NONCE
+//   responder:  NONCE PROOF("asked")
+//   initiator:  PROOF("asks")
 //
-//   PROOF(who, both nonces, the binding of the TLS connection, if it is one) = HMAC(secret, all that)
+//   PROOF(role) = HMAC(secret, role + both nonces + TLS channel binding)
 //
-// Must stay true: the secret is never sent; both ends prove that they know it; over TLS a proof is of use on its own connection alone, so brokers need no
-// certificates of each other.
+// Invariants:
+// - The secret is never sent, and both sides prove that they know it.
+// - Over TLS, a proof is valid only on its own connection, so brokers need not verify each other's
+//   certificates.
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import type { Random } from '@moldau/runtime';
 
-/** Its name among the mechanisms of SASL; clients are not told of it. */
+/** The SASL mechanism name. It is not advertised to clients. */
 export const PEER_MECHANISM = 'MOLDAU-PEER';
 const NONCE_BYTES = 24;
 
-/** A process as a part of its cluster. */
+/** This process's identity in the cluster. */
 export interface Membership {
-  /** What the others know it by; another one each time it joins. */
+  /** Changes each time the process joins. */
   readonly id: string;
   readonly secret: string;
-  /** The secret of another process; undefined when there is none of that id, or nobody can look. */
+  /** Looks up another process's secret. Resolves to undefined if the ID is unknown or the lookup fails. */
   readonly secretOf: (id: string) => Promise<string | undefined>;
 }
 
@@ -28,12 +31,13 @@ export const newNonce = (random: Random): string =>
   Buffer.from(random.bytes(NONCE_BYTES)).toString('base64url');
 
 export interface Talk {
-  /** Of who asks, then of who is asked. */
+  /** The initiator's nonce, then the responder's. */
   readonly nonces: readonly [string, string];
-  /** See SecuredPeer; empty without TLS. */
+  /** The TLS channel binding (see `SecuredPeer`). Empty without TLS. */
   readonly binding: Uint8Array;
 }
 
+/** The role strings are part of the wire protocol: `asks` is the initiator and `asked` the responder. */
 export function proofOf(who: 'asks' | 'asked', secret: string, { nonces, binding }: Talk): string {
   return createHmac('sha256', secret)
     .update([who, ...nonces, ''].join(' '))

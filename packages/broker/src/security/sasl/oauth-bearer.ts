@@ -1,10 +1,13 @@
-// OAUTHBEARER (RFC 7628): the client shows a token that somebody else has signed.
+// SASL/OAUTHBEARER (RFC 7628): the client presents a bearer token from an identity provider.
 //
-//   client: n,,^Aauth=Bearer TOKEN^A^A          broker: nothing more, or {"status":"invalid_token"}
-//   client: ^A                                  the login has failed
+//   client: n,,^Aauth=Bearer TOKEN^A^A     broker: success, or {"status":"invalid_token"}
+//   client: ^A                             broker: failure
 import { refused, type Exchange } from './exchange.ts';
 
-/** Whose token it is, and until when, in ms since 1970; undefined: it is not valid. */
+/**
+ * Resolves to the token's user and its expiry in ms since the Unix epoch, or to undefined if the token is
+ * invalid.
+ */
 export type CheckToken = (
   token: string,
 ) => Promise<{ readonly user: string; readonly untilMs: number } | undefined>;

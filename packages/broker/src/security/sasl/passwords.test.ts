@@ -9,7 +9,7 @@ import { credentialOf } from '../scram/alter-credentials.ts';
 import { saltedPassword, type Salting } from '../scram/salted-password.ts';
 import { KeptPasswords, passwordsOfSettings } from './passwords.ts';
 
-/** One iteration: what it costs to make is not what is tested. */
+/** Uses one iteration, because the hashing cost is not under test. */
 function withPassword(image: MetadataImage, name: string, password: string): MetadataImage {
   const [salt, iterations] = [Buffer.from('salt'), 1];
   const saltedPassword = pbkdf2Sync(password, salt, iterations, 32, 'sha256');
@@ -26,7 +26,7 @@ function keptPasswords(image: () => MetadataImage) {
   };
   const kept = new KeptPasswords(image, salt, new SeededRandom(1));
   return {
-    /** The passwords that work was done for. */
+    /** The passwords that were hashed. */
     looked,
     check: (user: string, password: string, address = '192.0.2.1') => kept.check(user, password, address),
   };
@@ -51,7 +51,7 @@ test('one who guesses a thousand passwords waits for himself; who comes from els
   assert.equal(await check('ada', 'pencil'), true);
   assert.deepEqual(looked.slice(0, 3), ['0', '1', 'pencil']);
   assert.deepEqual(new Set(await Promise.all(guesses)), new Set([false]));
-  // One was worked on, a thousand waited, nine were too many.
+  // One guess ran, a thousand waited, and nine were rejected immediately.
   assert.equal(looked.length, 1002);
 });
 

@@ -1,12 +1,16 @@
-// Whether a user has this password, for PLAIN: by the users of `sasl.jaas.config`, or else by what is kept of users for SCRAM.
+// Verifies PLAIN passwords against the users in `sasl.jaas.config`, or else against the stored SCRAM
+// credentials.
 //
-// What is kept for SCRAM is made costly to guess on purpose. That work is done by other threads, of which the disk needs some, too: one password at a time, and the
-// addresses that log-ins come from take turns. Who guesses a thousand waits for himself.
+// Checking a SCRAM credential is deliberately expensive. It runs on the thread pool, which disk I/O also
+// needs, so only one password is checked at a time. Waiting checks are served round-robin by address, so an
+// attacker delays only itself.
 //
-// Who has shown his password once is known by a digest of it from then on, under a key that nobody else has and that ends with the process: he logs in at once, however many
-// others guess, and all that came with the same password while it was looked at are in with him.
+// A verified password is cached as an HMAC under a random per-process key. Later attempts with it, including
+// those already waiting, skip the expensive check.
 //
-// Must stay true: an unknown user takes as long as a known one with a wrong password; a changed password counts at once.
+// Invariants:
+// - An unknown user takes as long as a known user with a wrong password.
+// - A password change takes effect immediately.
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import type { Random } from '@moldau/runtime';
 import { FairQueue } from '../../fairness/fair-queue.ts';
@@ -16,7 +20,7 @@ import { credentialOf } from '../scram/alter-credentials.ts';
 import { saltingOf, type Salting } from '../scram/salted-password.ts';
 import type { CheckPassword } from './plain.ts';
 
-/** Logins from one address that may wait for their turn; more are refused. */
+/** Per address. Further attempts fail immediately. */
 const MAX_WAITING = 1000;
 const NOBODYS: Salting = {
   mechanism: ScramMechanism.SCRAM_SHA_256,
@@ -33,13 +37,13 @@ export function passwordsOfSettings(users: ReadonlyMap<string, string>): CheckPa
 
 const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
 
-/** See saltedPassword. */
+/** See `saltedPassword`. */
 export type SaltPassword = (password: string, salting: Salting) => Promise<Buffer>;
 
 export class KeptPasswords {
   readonly #image: () => MetadataImage;
   readonly #salt: SaltPassword;
-  /** Of passwords that were right, by what is kept of them: that is replaced when the password is. */
+  /** HMACs of verified passwords, keyed by credential. A password change replaces the credential object. */
   readonly #shown = new WeakMap<ScramCredential, Buffer>();
   readonly #key: Uint8Array;
   readonly #waiting = new FairQueue<() => void>();
@@ -51,7 +55,7 @@ export class KeptPasswords {
     this.#salt = salt;
   }
 
-  /** @param address that the log-in comes from */
+  /** @param address the client's IP address */
   async check(user: string, password: string, address: string): Promise<boolean> {
     const proof = createHmac('sha256', this.#key).update(password).digest();
     if (this.#isShown(this.find(user), proof)) return true;
@@ -90,7 +94,7 @@ export class KeptPasswords {
     return isRight;
   }
 
-  /** The stored key that the password would have. */
+  /** Derives the SCRAM stored key from a password. */
   async #make(password: string, kept: ScramCredential | undefined): Promise<string> {
     const salting = kept === undefined ? NOBODYS : saltingOf(kept);
     const saltedPassword = await this.#salt(password, salting);

@@ -1,4 +1,4 @@
-// Another process of the cluster logs in: the side that is asked (membership.ts).
+// The responder's side of the inter-broker handshake (see membership.ts).
 import type { Random } from '@moldau/runtime';
 import { BROKER_PRINCIPAL } from '../acls/access.ts';
 import { refused, type Exchange, type Step } from './exchange.ts';
@@ -6,7 +6,7 @@ import { isProof, newNonce, proofOf, type Membership, type Talk } from './member
 
 const FIRST = /^([\w-]{1,100}) ([\w-]{16,100})$/;
 
-/** @param binding of the connection; empty without TLS */
+/** @param binding returns the TLS channel binding, which is empty without TLS */
 export function peerExchange(members: Membership, random: Random, binding: () => Uint8Array): Exchange {
   let begun: { readonly secret: string; readonly talk: Talk } | undefined;
   return {

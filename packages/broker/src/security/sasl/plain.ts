@@ -1,8 +1,6 @@
-// PLAIN (RFC 4616): the client says its name and password.
+// SASL/PLAIN (RFC 4616). The client sends a single message:
 //
-//   [for whom, or empty] NUL [user] NUL [password]
-//
-// Must stay true: an unknown user takes as long as a known one with a wrong password.
+//   [authorization ID, may be empty] NUL [user] NUL [password]
 import type { StoredCredential } from '../revocation.ts';
 import { refused, type Exchange } from './exchange.ts';
 
@@ -10,7 +8,7 @@ import { refused, type Exchange } from './exchange.ts';
 export type CheckPassword = (user: string, password: string) => boolean | Promise<StoredCredential | false>;
 
 const NOTHING = Buffer.alloc(0);
-/** One more than there may be. */
+/** One more than a valid message has, to detect extra fields. */
 const MOST_PARTS = 4;
 
 export function plainExchange(check: CheckPassword): Exchange {

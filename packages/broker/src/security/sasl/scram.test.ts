@@ -25,7 +25,7 @@ const FIRST = 'n,,n=user,r=rOprNGfwEbeRWgbNEkqO';
 const CHALLENGE = `r=rOprNGfwEbeRWgbNEkqO${NONCE},s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096`;
 const FINAL = `c=biws,r=rOprNGfwEbeRWgbNEkqO${NONCE},p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=`;
 
-/** What the broker says to each message. */
+/** Returns the broker's reply to each message. */
 async function said(...messages: string[]): Promise<string[]> {
   const exchange = scramExchange('sha256', users, NONCE);
   const answers: string[] = [];

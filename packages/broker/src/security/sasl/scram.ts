@@ -1,11 +1,14 @@
-// SCRAM (RFC 5802, RFC 7677): client and broker show each other that they know the password, and neither says it.
+// SASL/SCRAM (RFC 5802, RFC 7677). The client and the broker prove that they know the password without
+// sending it.
 //
-//   client: n,,n=USER,r=NONCE                     broker: r=NONCE and more,s=SALT,i=ITERATIONS
-//   client: c=biws,r=NONCE and more,p=PROOF       broker: v=SIGNATURE
+//   client: n,,n=USER,r=CNONCE                   broker: r=CNONCE+SNONCE,s=SALT,i=ITERATIONS
+//   client: c=biws,r=CNONCE+SNONCE,p=PROOF       broker: v=SIGNATURE
 //
-// With `,tokenauth=true` behind its nonce, USER is the id of a delegation token and the password its secret (KIP-48): who shows it is the token's owner.
+// With the extension `tokenauth=true`, USER is a delegation token ID and the password is its HMAC (KIP-48).
+// The client is then authenticated as the token's owner.
 //
-// Must stay true: somebody who is not known is asked for a proof like anybody else, always with the same salt, and refused only then.
+// Invariants: an unknown user gets a normal challenge with a stable fake salt, and fails only at the proof.
+// This prevents user enumeration.
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import type { DelegationToken } from '../../image/delegation-token.ts';
 import type { ScramCredential } from '../../image/scram-credential.ts';
@@ -15,13 +18,13 @@ import { refused, type Exchange, type Step } from './exchange.ts';
 export type ScramHash = 'sha256' | 'sha512';
 
 export interface ScramUsers {
-  /** Undefined: there is no such user, or he has no credential of this mechanism. */
+  /** Returns undefined if the user has no credential for this mechanism. */
   credential(user: string): ScramCredential | undefined;
-  /** Undefined: there is no such token, or it is over. */
+  /** Resolves to undefined if the token does not exist or has expired. */
   token(id: string): Promise<TokenLogin | undefined>;
-  /** That of some user, the same for the same number; undefined: there is none. */
+  /** Picks a real credential deterministically from `seed`. Returns undefined if there are none. */
   some(number: number): ScramCredential | undefined;
-  /** A secret of this process, from which users who do not exist get their salt. */
+  /** A per-process secret from which fake salts are derived. */
   readonly pepper: Uint8Array;
 }
 
@@ -34,9 +37,9 @@ const BY_TOKEN = /,tokenauth=true(?:,|$)/i;
 const FINAL = new RegExp(
   `^(?<unproven>c=(?<binding>[A-Za-z0-9+/=]+),r=(?<nonce>${PRINTABLE})(?:,[A-Za-z]+=[^,]+)*),p=(?<proof>[A-Za-z0-9+/=]+)$`,
 );
-/** What the client says it began with: no binding to the channel. */
+/** The GS2 header, which must not request channel binding. */
 const HEADER = /^n,(?:a=[^,]+)?,$/;
-/** Where nobody exists; the defaults of our tools. */
+/** The defaults of our tools. Used for fake credentials if no real user exists. */
 const USUAL_ITERATIONS = 4096;
 const USUAL_SALT_BYTES = 20;
 
@@ -54,13 +57,13 @@ export function scramExchange(hash: ScramHash, users: ScramUsers, serverNonce: s
 
 interface First {
   readonly user: string;
-  /** Of a token. */
+  /** Set for delegation token authentication. */
   readonly token: DelegationToken | undefined;
   readonly forWhom: string | undefined;
   readonly bare: string;
   readonly said: string;
   readonly nonce: string;
-  /** With the client's part twice. */
+  /** The combined nonce with the client nonce prepended again, as old librdkafka versions send it. */
   readonly repeatedNonce: string;
   /** Undefined for an unknown user. */
   readonly credential: ScramCredential | undefined;
@@ -98,7 +101,7 @@ async function begin(
   };
 }
 
-/** For somebody who does not exist: it looks like that of somebody who does. */
+/** Returns a salt and iteration count for an unknown user that resemble those of a real user. */
 function madeUp(users: ScramUsers, seed: Buffer): Pick<ScramCredential, 'salt' | 'iterations'> {
   const model = users.some(seed.readUInt32BE());
   const outputLength = model === undefined ? USUAL_SALT_BYTES : Buffer.byteLength(model.salt, 'base64');
@@ -110,8 +113,9 @@ function finish(hash: ScramHash, first: First, text: string): Step {
   const groups = FINAL.exec(text)?.groups as
     | Record<'unproven' | 'binding' | 'nonce' | 'proof', string>
     | undefined;
-  // Before 2.6 librdkafka repeats its own part in front. All of the server's is there, and the proof is over what was really sent. Kafka refuses it since 3.8.1, which took
-  // any nonce before (CVE-2024-56128).
+  // librdkafka before 2.6 prepends its own nonce a second time. That is safe to accept, because the server
+  // nonce is complete and the proof covers what was sent. Kafka rejects it since 3.8.1, and accepted any
+  // nonce before (CVE-2024-56128).
   if (groups === undefined || (groups.nonce !== first.nonce && groups.nonce !== first.repeatedNonce))
     return refused();
   if (!HEADER.test(Buffer.from(groups.binding, 'base64').toString('utf8'))) return refused();

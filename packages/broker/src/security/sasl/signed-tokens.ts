@@ -1,16 +1,18 @@
-// Whether a token is valid: signed by a key that its issuer publishes, not over, and made for this broker. The rules of signatures are jose's.
+// Validates JWTs for OAUTHBEARER with the jose library: signature, expiry, issuer and audience.
 //
-//   keys: none --first token--> read --refresh.ms later, or a token names a key that is not there--> read again, at most once in retry.ms
+// The JWKS is fetched for the first token. It is fetched again after the refresh interval, or when a token
+// has an unknown key ID, but at most once per retry interval.
 //
-// Must stay true: keys that were read stay in use while their place does not answer; whoever invents names of keys does not make the broker read them again
-// and again.
+// Invariants:
+// - Cached keys stay in use while the JWKS endpoint is unavailable.
+// - Tokens with made-up key IDs cannot force repeated fetches.
 import type { Clock } from '@moldau/runtime';
 import { createLocalJWKSet, errors, jwtVerify, type JSONWebKeySet, type JWTPayload } from 'jose';
 import type { OauthSettings } from '../../settings/oauth-settings.ts';
 import type { Logger } from '../../telemetry/logger.ts';
 import type { CheckToken } from './oauth-bearer.ts';
 
-/** Reads the text at an address. */
+/** Fetches the text at a URL. */
 export type ReadUrl = (url: string) => Promise<string>;
 
 export interface TokenSurroundings {
@@ -44,7 +46,7 @@ export class SignedTokens {
       });
     } catch (error) {
       if (!(error instanceof errors.JOSEError)) throw error;
-      // Its message says which claim is wrong, and holds nothing of the token.
+      // The message names the invalid claim and contains no part of the token.
       this.#surroundings.logger.info({ reason: error.message }, 'a token was refused');
       return undefined;
     }

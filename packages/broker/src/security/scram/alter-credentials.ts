@@ -1,4 +1,5 @@
-// Decides AlterUserScramCredentials (KIP-554). Error codes and messages are Kafka's.
+// Stored SCRAM credentials (KIP-554): altering them, describing them and deriving them from passwords. Error
+// codes and messages follow Kafka.
 //
 // Invariants: deleting a user's last credential removes the user's delegation tokens in the same commit. A
 // password can be changed even when the credential pool is full.
@@ -25,10 +26,13 @@ export interface AlteredCredential extends Outcome {
   readonly user: string;
 }
 
-/** Kafka's bounds: fewer iterations are too weak, more would let one login keep a broker busy. */
+/**
+ * Kafka's limits. Fewer iterations are too weak, and more would make authentication too expensive for the
+ * broker.
+ */
 const MIN_ITERATIONS = 4096;
 const MAX_ITERATIONS = 16_384;
-/** Credentials in the cluster: each is held in memory and in the metadata's snapshots. */
+/** Per cluster. Every credential is held in memory and in metadata snapshots. */
 export const MAX_CREDENTIALS = 100_000;
 /** Without these limits a single credential could fill the metadata. Kafka's clients send a 26-byte salt. */
 const MAX_NAME_LENGTH = 1024;
@@ -39,12 +43,13 @@ const HASHES: Readonly<Record<number, 'sha256' | 'sha512'>> = {
   [ScramMechanism.SCRAM_SHA_512]: 'sha512',
 };
 
-/** Deletions and upsertions of one request, as many records as Kafka takes of one. */
+/** The maximum number of deletions and upsertions per request, as in Kafka. */
 export const MAX_ALTERATIONS = 10_000;
 
 /**
- * For `MetadataStore.propose`: one answer a user.
- * @param hashed what is kept of an upsertion: by `credentialOf`, which takes a while for many
+ * For `MetadataStore.propose`. Returns one result per user.
+ *
+ * @param hashed converts an upsertion to a stored credential. Callers can precompute this for large requests.
  */
 export function alterCredentials(
   image: MetadataImage,
@@ -130,7 +135,7 @@ function roomProblem(credentials: number): Outcome | undefined {
       );
 }
 
-/** RFC 5802, section 3: ClientKey, StoredKey and ServerKey from the salted password. */
+/** Derives StoredKey and ServerKey from the salted password (RFC 5802, section 3). */
 export function credentialOf(upsertion: CredentialUpsertion): ScramCredential {
   const { name, mechanism, iterations, salt, saltedPassword } = upsertion;
   const hash = HASHES[mechanism] ?? 'sha256';

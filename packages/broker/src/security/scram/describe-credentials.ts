@@ -1,4 +1,3 @@
-// Decides DescribeUserScramCredentials (KIP-554): which mechanisms users have, never what they are checked with.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { MetadataImage } from '../../image/image.ts';
 import { scramKey, ScramMechanism } from '../../image/scram-credential.ts';
@@ -9,7 +8,10 @@ export interface DescribedUser extends Outcome {
   readonly credentials: readonly { readonly mechanism: number; readonly iterations: number }[];
 }
 
-/** Of the users that are named, in their order; without names of all. */
+/**
+ * Describes the given users in order, or all users if none are given. The response must expose only
+ * mechanisms and iteration counts.
+ */
 export function describeCredentials(
   image: MetadataImage,
   users: readonly string[] | null,

@@ -1,9 +1,11 @@
-// The name that a certificate was made for, as Kafka writes it in rules and logs (RFC 2253): CN=al,OU=shop,O=Example,C=DE.
+// Extracts a certificate's subject in the RFC 2253 form that Kafka uses in ACLs and logs, such as
+// CN=al,OU=shop,O=Example,C=DE.
 //
 //   Certificate  [ tbsCertificate [ (version) serial algorithm issuer validity SUBJECT ... ] ... ]
-//   Name         [ SET [ (type value) ... ] ... ]          in the certificate from the country down, in the text the other way round
+//   Name         [ SET [ (type value) ... ] ... ]
 //
-// A certificate reaches this only when its signature was good, but its maker chose the bytes: whatever is not as it should be is an error.
+// The string lists the name components in the reverse of their order in the certificate. The certificate's
+// signature has been verified, but its content is still untrusted, so any malformed input throws.
 
 interface Element {
   readonly tag: number;
@@ -14,10 +16,10 @@ interface Element {
 const SEQUENCE = 0x30;
 const SET = 0x31;
 const OID = 0x06;
-/** [0], in front of the version. */
+/** The context tag [0] that wraps the optional version. */
 const VERSION = 0xa0;
 
-/** Those that have a name in RFC 2253; others are written as numbers. */
+/** The attribute types that have a keyword in RFC 2253. Others are written as OIDs. */
 const KEYWORDS: Readonly<Record<string, string>> = {
   '2.5.4.3': 'CN',
   '2.5.4.6': 'C',
@@ -29,7 +31,7 @@ const KEYWORDS: Readonly<Record<string, string>> = {
   '0.9.2342.19200300.100.1.1': 'UID',
   '0.9.2342.19200300.100.1.25': 'DC',
 };
-/** Kinds of text: UTF-8 and those that are a part of it, Latin 1, and 16 bits. */
+/** Encodings by ASN.1 string tag: UTF8String, PrintableString, IA5String, T61String and BMPString. */
 const TEXTS: ReadonlyMap<number, BufferEncoding> = new Map([
   [0x0c, 'utf8'],
   [0x13, 'latin1'],
@@ -38,7 +40,11 @@ const TEXTS: ReadonlyMap<number, BufferEncoding> = new Map([
   [0x1e, 'utf16le'],
 ]);
 
-/** @param certificate as DER. @throws RangeError when it is none */
+/**
+ * Returns the subject of a DER-encoded certificate.
+ *
+ * @throws RangeError if the certificate is malformed
+ */
 export function subjectOf(certificate: Uint8Array): string {
   const [whole] = elements(certificate);
   const [body] = elements(contentOf(whole, SEQUENCE));

@@ -166,7 +166,7 @@ test(
   },
 );
 
-/** A client of a listener with settings of its own, once they have shaken hands. */
+/** Runs `use` with a client that has completed a TLS handshake with a default listener. */
 async function withClient(
   maxVersion: SecureVersion,
   use: (client: TLSSocket) => Promise<void>,

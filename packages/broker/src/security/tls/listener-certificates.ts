@@ -1,10 +1,10 @@
-// The certificates of one listener while the broker runs: files that have changed are taken up, for connections from then on, without a restart.
+// Holds a listener's TLS certificates and reloads them without a restart. Every 10 seconds it checks the
+// files and configs for changes. New certificates apply to new connections. If they cannot be loaded, it logs
+// a warning and keeps the old ones.
 //
-//   start: read, tried out --> in use --every 10 s: files have changed--> tried out --> in use
-//                                ^                                           |
-//                                +--------- a warning, the old ones stay <---+ cannot be used
-//
-// Must stay true: there always is a certificate that works; one that will soon be over is said in time.
+// Invariants:
+// - The listener always has a loadable certificate.
+// - A certificate that is near expiry is reported once a day.
 import type { Clock, Disk, Timer } from '@moldau/runtime';
 import { readWhole } from '@moldau/runtime/small-files.ts';
 import type { SecureContext } from 'node:tls';
@@ -20,7 +20,7 @@ import {
 
 export const CHECK_MS = 10_000;
 const DAY_MS = 86_400_000;
-/** So long before its end one is warned, once a day. */
+/** Warnings start this long before the certificate expires. */
 const WARN_BEFORE_MS = 14 * DAY_MS;
 
 export interface CertificateSurroundings {
@@ -36,12 +36,12 @@ interface Tried {
 
 export class ListenerCertificates {
   readonly #listener: string;
-  /** As they are now. */
+  /** Returns the current TLS config. */
   readonly #settings: () => TlsSettings;
   readonly #surroundings: CertificateSurroundings;
   #tried: Tried;
   #current: Certificates;
-  /** Why the last ones could not be used, which is said once. */
+  /** The last reload error, so that it is logged only once. */
   #refusal: string | undefined;
   #timer: Timer | undefined;
   #warnedMs = -Infinity;
@@ -63,7 +63,7 @@ export class ListenerCertificates {
     this.#watch();
   }
 
-  /** @throws CertificateError (rejects) when there are none that work */
+  /** @throws CertificateError if the certificates cannot be loaded */
   static async open(
     listener: string,
     settings: () => TlsSettings,

@@ -1,15 +1,18 @@
-// The user that a client's certificate stands for.
 import { subjectOf } from './distinguished-name.ts';
 import { principalMapping } from './principal-mapping.ts';
 
-/** @throws SyntaxError when the rules are none; what it gives throws when a name fits no rule */
+/**
+ * Returns a function that maps a client certificate to a user name. That function throws if no rule matches.
+ *
+ * @throws SyntaxError if the rules are invalid
+ */
 export function userOfCertificate(rules: string): (certificate: Uint8Array) => string {
   const mapping = principalMapping(rules);
   return (certificate) => {
     const name = subjectOf(certificate);
     const user = mapping(name);
     if (user === undefined) throw new RangeError(`No rule of ssl.principal.mapping.rules applies to ${name}`);
-    // That one is a broker's (security/acls/access.ts).
+    // The empty name is reserved for brokers (BROKER_PRINCIPAL).
     if (user === '') throw new RangeError('The user would have an empty name');
     return user;
   };

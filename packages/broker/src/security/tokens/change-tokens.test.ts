@@ -17,7 +17,7 @@ import { secretOf, tokenOf } from './token-secret.ts';
 const LIFETIMES = { maxLifetimeMs: 1000, expiryMs: 100 };
 const asked = (id: string, requester = 'al') => ({ id, owner: requester, requester, renewers: ['bo'] });
 
-/** The image afterwards, and until when the token lasts, or why not. */
+/** Applies a decision. Returns the new image, and the expiry time or the error name. */
 function outcome(image: MetadataImage, { changes, answer }: TokenDecision): [MetadataImage, number | string] {
   return [applyChanges(image, changes), typeof answer === 'number' ? errorName(answer) : answer.expiresMs];
 }

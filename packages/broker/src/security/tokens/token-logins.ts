@@ -1,6 +1,7 @@
-// What somebody has to prove who logs in by SCRAM with a delegation token: that he knows its secret, as if that were a password.
+// Derives SCRAM credentials from delegation tokens, with the token's HMAC as the password.
 //
-// A secret cannot be guessed, but clients insist on the usual work. It is done once for each token, when it is first used.
+// The HMAC cannot be guessed, but clients require the usual iteration count. The credential is derived on
+// first use and cached.
 import type { Clock, Random } from '@moldau/runtime';
 import type { DelegationToken } from '../../image/delegation-token.ts';
 import type { MetadataImage } from '../../image/image.ts';
@@ -21,18 +22,18 @@ export interface TokenLogin {
 export interface TokenLoginSurroundings {
   readonly clock: Pick<Clock, 'now'>;
   readonly random: Random;
-  /** The one of now. */
+  /** Returns the current metadata image. */
   readonly image: () => MetadataImage;
-  /** See TokenSettings. */
+  /** `delegation.token.secret.key` */
   readonly tokenKey: string | undefined;
-  /** False: there are no other threads. */
+  /** If false, hashing runs synchronously on the event loop. */
   readonly threads: boolean;
 }
 
 export class TokenLogins {
   readonly #mechanism: number;
   readonly #surroundings: TokenLoginSurroundings;
-  /** By what is kept of the token: that is replaced when it is renewed. */
+  /** Keyed by token object, which a renewal replaces. */
   readonly #made = new WeakMap<DelegationToken, Promise<ScramCredential>>();
 
   constructor(mechanism: number, surroundings: TokenLoginSurroundings) {
@@ -40,7 +41,7 @@ export class TokenLogins {
     this.#surroundings = surroundings;
   }
 
-  /** Undefined: there is no such token, or it is over. */
+  /** Resolves to undefined if the token does not exist or has expired. */
   async find(id: string): Promise<TokenLogin | undefined> {
     const { clock, image, tokenKey } = this.#surroundings;
     const token = image().delegationTokens.get(id);

@@ -1,6 +1,8 @@
-// The broker settings of Kafka that are checked, kept and described, and that the broker does not act on: a server.properties made for
-// Kafka starts here too, with one warning for each. One row a setting: name, type, default, valid values, where it may be changed
-// while the broker runs ('' for nowhere), and 'internal' for those that are described only when set.
+// Kafka's broker configs that Moldau validates, stores and describes, but ignores. A server.properties
+// written for Kafka therefore works, with one warning per ignored config.
+//
+// Each row has the name, type, default, valid values, update mode ('' for read-only), and 'internal' if the
+// config is described only when it is set.
 import type { DynamicScope, SettingDefinition, SettingType } from '../setting.ts';
 
 type Row = readonly [

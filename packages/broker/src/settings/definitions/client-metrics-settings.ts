@@ -1,4 +1,4 @@
-// The settings of one client metrics subscription (KIP-714), all of Kafka's.
+// The configs of a client metrics subscription (KIP-714).
 import type { SettingDefinition } from '../setting.ts';
 
 export const CLIENT_METRICS_SETTINGS: readonly SettingDefinition[] = [

@@ -1,4 +1,4 @@
-// The settings of one group (KIP-848, KIP-932, KIP-1071), all of Kafka's. The limits that hold for all groups are broker settings.
+// The configs of a group (KIP-848, KIP-932, KIP-1071). Their bounds are broker configs.
 import type { SettingDefinition } from '../setting.ts';
 
 export const GROUP_SETTINGS: readonly SettingDefinition[] = [

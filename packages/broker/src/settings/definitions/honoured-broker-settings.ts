@@ -1,6 +1,5 @@
-// The broker settings of Kafka that this broker acts on: listeners, limits, quotas, access, topics. Those of logs are in honoured-log-settings.ts, those of
-// groups and transactions in honoured-coordinator-settings.ts. A setting moves here from accepted-broker-settings.ts, with a documentation of ours, when the
-// code that acts on it is there.
+// Kafka's general broker configs that Moldau supports: listeners, limits, quotas, authorization and topic
+// defaults. To support another config, move it here from accepted-broker-settings.ts and add a description.
 import type { SettingDefinition } from '../setting.ts';
 
 export const HONOURED_BROKER_SETTINGS: readonly SettingDefinition[] = [

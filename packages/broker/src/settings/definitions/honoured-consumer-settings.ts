@@ -1,5 +1,5 @@
-// The broker settings of Kafka that this broker acts on and that are about consumer groups of the new protocol (KIP-848). Some are what a group falls back to, or
-// its bounds.
+// Kafka's broker configs for groups that use the consumer protocol (KIP-848). Some are the defaults or bounds
+// of group configs.
 import type { SettingDefinition } from '../setting.ts';
 
 export const HONOURED_CONSUMER_SETTINGS: readonly SettingDefinition[] = [

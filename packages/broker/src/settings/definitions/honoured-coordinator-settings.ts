@@ -1,4 +1,4 @@
-// The broker settings of Kafka that this broker acts on and that are about coordinators: groups, committed offsets, transactions.
+// Kafka's broker configs for classic groups, committed offsets and transactions.
 import type { SettingDefinition } from '../setting.ts';
 
 export const HONOURED_COORDINATOR_SETTINGS: readonly SettingDefinition[] = [

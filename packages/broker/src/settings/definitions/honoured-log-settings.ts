@@ -1,5 +1,5 @@
-// The broker settings of Kafka that this broker acts on and that are about logs: what topics do not set themselves, retention, compaction, codecs,
-// the memory of producers.
+// Kafka's broker configs for logs: the defaults of topic configs, retention, compaction, compression and
+// producer state.
 import type { SettingDefinition } from '../setting.ts';
 
 export const HONOURED_LOG_SETTINGS: readonly SettingDefinition[] = [

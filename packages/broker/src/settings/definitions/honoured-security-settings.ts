@@ -1,5 +1,5 @@
-// The settings of Kafka by which clients prove who they are, and that this broker acts on. Those that name a listener in their sentence can be set for one alone:
-// `listener.name.NAME.` before the name (setting-values.ts).
+// Kafka's broker configs for authentication and connection limits. The SASL configs can be set for one
+// listener with the prefix `listener.name.NAME.`.
 import type { SettingDefinition } from '../setting.ts';
 
 export const HONOURED_SECURITY_SETTINGS: readonly SettingDefinition[] = [

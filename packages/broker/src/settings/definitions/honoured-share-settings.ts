@@ -1,4 +1,4 @@
-// The broker settings of Kafka that this broker acts on and that are about share groups (KIP-932). Most are what a group falls back to, or its bounds.
+// Kafka's broker configs for share groups (KIP-932). Most are the defaults or bounds of group configs.
 import type { SettingDefinition } from '../setting.ts';
 
 export const HONOURED_SHARE_SETTINGS: readonly SettingDefinition[] = [

@@ -1,4 +1,4 @@
-// The broker settings of Kafka that this broker acts on and that are about streams groups (KIP-1071). Most are what a group falls back to, or its bounds.
+// Kafka's broker configs for streams groups (KIP-1071). Most are the defaults or bounds of group configs.
 import type { SettingDefinition } from '../setting.ts';
 import { IN_MEMORY_DESCRIPTION_PLUGIN, STICKY_ASSIGNOR } from '../streams-group-config.ts';
 

@@ -1,4 +1,4 @@
-// The settings of TLS that this broker acts on. Each can be set for one listener alone: `listener.name.NAME.` before the name (setting-values.ts).
+// Kafka's broker configs for TLS. Each can be set for one listener with the prefix `listener.name.NAME.`.
 import type { SettingDefinition } from '../setting.ts';
 
 export const HONOURED_TLS_SETTINGS: readonly SettingDefinition[] = [

@@ -1,5 +1,5 @@
-// Limits and choices that Kafka has no name for. Every limit of the broker has its name and default here, so that whoever meets one
-// can raise it. To add one: a row here, a field in broker-settings.ts.
+// Broker configs that Kafka does not have. Each limit has a name and a default here, so that an operator who
+// reaches it can raise it. To add one, add a row here and a field in broker-settings.ts.
 import type { SettingDefinition } from '../setting.ts';
 
 export const MOLDAU_SETTINGS: readonly SettingDefinition[] = [

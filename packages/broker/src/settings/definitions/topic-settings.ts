@@ -1,4 +1,4 @@
-// The settings of a topic, all of Kafka's.
+// The topic configs.
 import type { SettingDefinition } from '../setting.ts';
 
 export const TOPIC_SETTINGS: readonly SettingDefinition[] = [

@@ -6,7 +6,7 @@ import { ClientInstance, type Push } from './client-instance.ts';
 const TASK = { subscriptionId: 7, metrics: ['*'], pushIntervalMs: 1000 };
 const limits = { maxBytes: 100, supportsCompression: (type: number) => type <= 4 };
 
-/** `[time, 'ask' | what a push says, the answer]`, in order, of one instance. */
+/** One request: its time, 'get' or the fields of a push, and the expected error. */
 type Scene = readonly [at: number, what: 'ask' | Partial<Push>, answer: string];
 
 const scenes: Readonly<Record<string, readonly Scene[]>> = {

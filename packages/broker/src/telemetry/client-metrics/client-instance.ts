@@ -1,15 +1,15 @@
-// One client that takes part in telemetry (KIP-714), by the id it was given. When may it ask, when may it push:
+// The rate limits for one telemetry client instance (KIP-714):
 //
-//   ask  --> told what to push --> push --> push --> ... --> last push (terminating)
-//    ^            at once the first time, then one every interval          |
-//    +------ asks again: after an interval, or at once when its push       +--> nothing any more
-//            was refused because what is asked of it has changed
+// - It may request its subscription once per interval, or immediately after a push failed because of a
+//   changed subscription or unsupported compression.
+// - It may push at any time after receiving its subscription, and then once per interval.
+// - After a terminating push, the next push is rejected.
 //
-// A pure state: the time is handed in. Must stay true: a client that comes too early changes nothing.
+// Invariants: a throttled request does not restart the interval.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { ClientTask } from './subscription.ts';
 
-/** What a push says about itself. */
+/** The metadata of a PushTelemetry request. */
 export interface Push {
   readonly subscriptionId: number;
   readonly terminating: boolean;
@@ -18,12 +18,12 @@ export interface Push {
 }
 
 export interface PushLimits {
-  /** `telemetry.max.bytes`: as sent, compressed. */
+  /** `telemetry.max.bytes`, which applies to the compressed size. */
   readonly maxBytes: number;
   readonly supportsCompression: (type: number) => boolean;
 }
 
-/** After these refusals a client asks anew at once. */
+/** After these errors, the client may request its subscription again immediately. */
 const ASK_AGAIN: ReadonlySet<ErrorCode> = new Set([
   ErrorCode.UNKNOWN_SUBSCRIPTION_ID,
   ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
@@ -40,7 +40,11 @@ export class ClientInstance {
     this.task = task;
   }
 
-  /** May it be told what to push? @param nowMs from a clock that never goes back */
+  /**
+   * Validates a GetTelemetrySubscriptions request.
+   *
+   * @param nowMs monotonic time
+   */
   ask(nowMs: number): ErrorCode {
     const last = Math.max(this.#lastAskMs, this.#lastPushMs);
     const due = nowMs - last >= this.task.pushIntervalMs;
@@ -50,7 +54,7 @@ export class ClientInstance {
     return ErrorCode.NONE;
   }
 
-  /** Is what it pushes taken? */
+  /** Validates a PushTelemetry request. */
   push(push: Push, nowMs: number, limits: PushLimits): ErrorCode {
     this.#lastError = this.#pushError(push, nowMs, limits);
     this.#terminating = push.terminating;
@@ -59,7 +63,7 @@ export class ClientInstance {
 
   #pushError(push: Push, nowMs: number, { maxBytes, supportsCompression }: PushLimits): ErrorCode {
     if (this.#terminating) return ErrorCode.INVALID_REQUEST;
-    // The first push after asking comes at any time: clients spread them.
+    // The first push may come at any time, because clients add jitter to it.
     const due = this.#lastAskMs > this.#lastPushMs || nowMs - this.#lastPushMs >= this.task.pushIntervalMs;
     if (due) this.#lastPushMs = nowMs;
     else if (!push.terminating) return ErrorCode.THROTTLING_QUOTA_EXCEEDED;

@@ -1,9 +1,8 @@
-// What clients have pushed of their metrics: the newest value of each, per client instance, for whoever shows them (a /metrics endpoint).
+// Stores the latest value of each pushed metric per client instance, for a metrics endpoint to read. Delta
+// sums are accumulated into totals.
 //
-//   clientMetrics.read(now)  ->  client A: [producer.connection.creation.total 3, ...]    client B: [...]
-//
-// Sums that come as differences are added up, so that a reader sees totals. Must stay true: memory is bounded whatever clients push; the
-// address that holds the most loses its least recently updated client first.
+// Invariants: memory is bounded regardless of what clients push. The address that holds the most loses its
+// least recently updated client first.
 import { FairPool } from '../../fairness/fair-pool.ts';
 import type { MetricPoint } from './otlp-metrics.ts';
 import type { ClientIdentity } from './subscription.ts';
@@ -12,44 +11,48 @@ export interface ClientMetricValue {
   readonly name: string;
   /** Sorted by name. */
   readonly attributes: readonly (readonly [name: string, value: string])[];
-  /** `total`: only grows, until the client starts anew. */
+  /** A `total` only increases, until the client restarts. */
   readonly kind: 'gauge' | 'total';
   readonly value: number;
 }
 
 export interface MetricsOfClient {
   readonly client: ClientIdentity;
-  /** When it pushed last, in ms since 1970. */
+  /** The time of the last push, in ms since the Unix epoch. */
   readonly pushedAtMs: number;
   readonly values: readonly ClientMetricValue[];
 }
 
-/** For readers. */
+/** The read-only view. */
 export interface ClientMetrics {
-  /** Every client whose values are not out of date. @param nowMs since 1970 */
+  /**
+   * Returns all clients whose values are not stale.
+   *
+   * @param nowMs ms since the Unix epoch
+   */
   read(nowMs: number): MetricsOfClient[];
-  /** Values that found no room since the start. */
+  /** The number of values dropped because of limits since startup. */
   readonly dropped: number;
 }
 
 export interface ClientMetricsLimits {
-  /** Client instances whose values are kept. Default 10,000. */
+  /** The maximum number of client instances. Default 10,000. */
   readonly maxClients?: number;
-  /** Values of one client. Default 1,000: a Java client has some hundred. */
+  /** The maximum number of values per client. Default 1,000. A Java client has a few hundred. */
   readonly maxValuesOfClient?: number;
-  /** Values of all clients. Default 50,000. */
+  /** The maximum number of values in total. Default 50,000. */
   readonly maxValues?: number;
-  /** What all of it takes in memory, as an estimate. Default 16 MB. */
+  /** The maximum estimated memory use. Default 16 MB. */
   readonly maxBytes?: number;
-  /** Characters of a name with its attributes; longer ones are dropped. Default 512. */
+  /** The maximum length of a metric name with its attributes. Longer ones are dropped. Default 512. */
   readonly maxNameLength?: number;
 }
 
-/** Characters of a client id, say: the values of clients that call themselves longer names are dropped. */
+/** Metrics are dropped if any identity field, such as the client ID, is longer than this. */
 const MAX_IDENTITY_LENGTH = 512;
 const CLIENT_BYTES = 600;
 const VALUE_BYTES = 300;
-/** A name is kept as it came, and once more as the key. */
+/** Each name is stored twice: as received and in the key. */
 const CHARACTER_BYTES = 2;
 
 interface Kept {
@@ -62,7 +65,7 @@ interface Kept {
 
 export class RecentClientMetrics implements ClientMetrics {
   readonly #limits: Required<ClientMetricsLimits>;
-  /** By client instance id; who pushed longest ago comes first. */
+  /** Keyed by client instance ID, least recently updated first. */
   readonly #clients = new Map<string, Kept>();
   readonly #pool = new FairPool<string>();
   #values = 0;
@@ -84,7 +87,11 @@ export class RecentClientMetrics implements ClientMetrics {
     return this.#dropped;
   }
 
-  /** @param staleAfterMs how long the values count: a few intervals of the client */
+  /**
+   * Stores the data points of one push.
+   *
+   * @param staleAfterMs how long the values remain visible
+   */
   pushed(
     client: ClientIdentity,
     points: readonly MetricPoint[],

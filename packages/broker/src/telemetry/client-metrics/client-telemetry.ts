@@ -1,11 +1,9 @@
-// Client telemetry (KIP-714): gives clients ids, tells them what to push, takes what they push. One for all brokers of the process, so a
-// client may push to any of them.
+// Client telemetry (KIP-714): assigns subscriptions to clients and accepts their pushed metrics. There is one
+// instance per process, so a client may push to any of its brokers.
 //
-//   GetTelemetrySubscriptions -> ask:   ClientInstance (may it?) + clientTask (what?)
-//   PushTelemetry             -> push:  ClientInstance (may it?) -> decompress -> decodeMetrics -> RecentClientMetrics
-//
-// Invariants: the number of instances is bounded, and the address that holds the most is evicted first. What a
-// client pushes can fail only its own request.
+// Invariants:
+// - The number of client instances is bounded, and the address that holds the most is evicted first.
+// - Invalid pushed data fails only its own request.
 import { CODEC_NAMES, codecName, CompressionError } from '@moldau/protocol/compression/codec.ts';
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { Clock } from '@moldau/runtime';
@@ -23,16 +21,15 @@ import {
   type ClientTask,
 } from './subscription.ts';
 
-/** What a client instance takes that is remembered between its requests. */
+/** The memory used to track one client instance. */
 export const INSTANCE_BYTES = 600;
-/** The most that one push may be when decompressed, in bytes. */
 export const MAX_DECOMPRESSED_PUSH_BYTES = 16 * 1024 * 1024;
-/** Data points read of one push. */
+/** Further data points in a push are skipped. */
 export const MAX_POINTS_OF_PUSH = 10_000;
-/** Values count for as many intervals after the last push. */
+/** Values become stale this many push intervals after the last push. */
 const STALE_AFTER_INTERVALS = 3;
 
-/** As in GetTelemetrySubscriptions: best first, as Kafka sorts them; `none` is always taken and not listed. */
+/** In Kafka's order of preference. `none` is always accepted and is not listed. */
 export const ACCEPTED_COMPRESSION_TYPES: readonly number[] = ['zstd', 'lz4', 'gzip', 'snappy'].map((name) =>
   (CODEC_NAMES as readonly string[]).indexOf(name),
 );
@@ -40,12 +37,12 @@ export const ACCEPTED_COMPRESSION_TYPES: readonly number[] = ['zstd', 'lz4', 'gz
 export interface ClientTelemetryOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The subscriptions of now: the same list as long as none has changed. */
+  /** Returns the current subscriptions. The same array is returned until one changes. */
   readonly subscriptions: () => readonly ClientMetricsSubscription[];
-  /** How often a client asks again when no subscription matches it. */
+  /** The polling interval for clients that match no subscription. */
   readonly defaultIntervalMs: number;
   readonly decompression: Decompression;
-  /** What all that is kept of clients may take in memory: an eighth for instances, the rest for what they push. */
+  /** The memory limit. An eighth is for client instances, and the rest for their metrics. */
   readonly maxBytes: number;
 }
 
@@ -56,7 +53,7 @@ export interface PushedMetrics {
   readonly metrics: Uint8Array;
 }
 
-/** An instance, and for which subscriptions its task was worked out. */
+/** A client instance and the subscriptions that it was computed from. */
 interface Known {
   readonly instance: ClientInstance;
   readonly subscriptions: readonly ClientMetricsSubscription[];
@@ -65,12 +62,11 @@ interface Known {
 export class ClientTelemetry {
   readonly #options: ClientTelemetryOptions;
   readonly #maxInstances: number;
-  /** By client instance id. */
+  /** Keyed by client instance ID. */
   readonly #known = new Map<string, Known>();
   readonly #pool = new FairPool<string>();
-  /** By connection, the client instance that it was used for last. */
+  /** The client instance ID that each connection used last. */
   readonly #spokeFor = new WeakMap<object, string>();
-  /** What has been pushed. */
   readonly metrics: RecentClientMetrics;
 
   constructor(options: ClientTelemetryOptions) {
@@ -79,14 +75,18 @@ export class ClientTelemetry {
     this.metrics = new RecentClientMetrics({ maxBytes: (options.maxBytes * 7) / 8 });
   }
 
-  /** What the client is to push, or why it is not told now. */
+  /** Returns the client's subscription, or an error. */
   ask(client: ClientIdentity): ClientTask | ErrorCode {
     const instance = this.#instance(client);
     const error = instance.ask(this.#options.clock.monotonic());
     return error === ErrorCode.NONE ? instance.task : error;
   }
 
-  /** Takes what the client pushes. @param maxBytes `telemetry.max.bytes` */
+  /**
+   * Validates and stores a push.
+   *
+   * @param maxBytes `telemetry.max.bytes`
+   */
   async push(client: ClientIdentity, pushed: PushedMetrics, maxBytes: number): Promise<ErrorCode> {
     const { clock, logger } = this.#options;
     const instance = this.#instance(client);
@@ -110,8 +110,8 @@ export class ClientTelemetry {
   }
 
   /**
-   * The client speaks over this connection: when it is over, the instance that it spoke for last is forgotten, and may ask anew at once. What
-   * it pushed stays until it is out of date.
+   * Associates the client instance with a connection. When the connection closes, the instance is removed, so
+   * the client may request its subscription again immediately. Its metrics remain until they are stale.
    */
   follow(connection: object, client: ClientIdentity, onClosed: (callback: () => void) => void): void {
     const followed = this.#spokeFor.has(connection);
@@ -141,7 +141,7 @@ export class ClientTelemetry {
     }
   }
 
-  /** The instance of the client; a new one, to which nothing was told, when it is not known or the subscriptions have changed. */
+  /** Returns the client's instance. Creates a new one if it is unknown or the subscriptions have changed. */
   #instance(client: ClientIdentity): ClientInstance {
     const id = client.client_instance_id ?? '';
     const subscriptions = this.#options.subscriptions();

@@ -1,34 +1,41 @@
-// What a client pushes: OpenTelemetry's MetricsData (v1), a Protocol Buffers message. Read here: the numbers.
+// Decodes the numeric values from OpenTelemetry's MetricsData (v1) Protocol Buffers message. The field
+// numbers are:
 //
 //   MetricsData > ResourceMetrics 1 > ScopeMetrics 2 > Metric 2: name 1, gauge 5 | sum 7
-//                                                                   > data point 1: attributes 7, double 4 | integer 6, flags 8
+//   gauge or sum > data point 1: attributes 7, double 4 | integer 6, flags 8
 //
-// Kafka's clients push gauges and sums. Histograms and summaries, which none of them sends, are counted as skipped.
+// Kafka clients push only gauges and sums. Histograms and summaries are counted as skipped.
 import { ProtobufReader, type FieldsLeft } from './protobuf-reader.ts';
 
-/** One number of one metric. */
+/** One data point of a metric. */
 export interface MetricPoint {
   readonly name: string;
   /** Sorted by name. */
   readonly attributes: readonly (readonly [name: string, value: string])[];
-  /** `gauge`: the value now. `total`: a sum since the client's start. `delta`: what was added since the last push. */
+  /**
+   * `gauge` is the current value, `total` a sum since the client started, and `delta` the increase since the
+   * last push.
+   */
   readonly kind: 'gauge' | 'total' | 'delta';
   readonly value: number;
 }
 
 export interface DecodedMetrics {
   readonly points: readonly MetricPoint[];
-  /** Data points that were left out: of other kinds, without a value, or beyond `maxPoints`. */
+  /** The number of data points that were of another type, had no value, or exceeded `maxPoints`. */
   readonly skipped: number;
 }
 
-/** Fields read of one push, at whatever depth: enough for thousands of partitions. Each takes up to a microsecond of the event loop. */
+/**
+ * The limit on fields per push, at any depth. It allows for thousands of partitions. Each field costs up to a
+ * microsecond of event loop time.
+ */
 export const MAX_FIELDS_OF_PUSH = 100_000;
 
 const DELTA = 1;
 const NO_RECORDED_VALUE = 1;
 
-/** @throws ProtobufError when the bytes are not such a message */
+/** @throws ProtobufError if the bytes are not a valid message */
 export function decodeMetrics(bytes: Uint8Array, maxPoints: number): DecodedMetrics {
   const fields = { left: MAX_FIELDS_OF_PUSH };
   const decoder = new MetricsDecoder(maxPoints, fields);
@@ -52,7 +59,7 @@ class MetricsDecoder {
   metric(bytes: Uint8Array): void {
     const reader = new ProtobufReader(bytes, this.#fields);
     let name = '';
-    // The name may stand behind the values.
+    // The name may follow the values.
     const found: { readonly sum: boolean; readonly body: Uint8Array }[] = [];
     while (reader.next()) {
       if (reader.field === 1) name = reader.takeText();
@@ -88,7 +95,7 @@ function temporality(sum: Uint8Array, fields: FieldsLeft): number {
   return found;
 }
 
-/** Undefined when it has no number. */
+/** Returns undefined if the data point has no value. */
 function readPoint(
   bytes: Uint8Array,
   fields: FieldsLeft,
@@ -119,7 +126,7 @@ function readAttribute(bytes: Uint8Array, fields: FieldsLeft): [string, string] 
   return [key, value];
 }
 
-/** As text; lists and maps, which clients do not use here, are empty. */
+/** Reads an AnyValue as a string. Arrays and maps, which clients do not use here, become empty strings. */
 function readAnyValue(bytes: Uint8Array, fields: FieldsLeft): string {
   const reader = new ProtobufReader(bytes, fields);
   let text = '';
@@ -133,7 +140,7 @@ function readAnyValue(bytes: Uint8Array, fields: FieldsLeft): string {
   return text;
 }
 
-/** The messages in field `number` of a message. */
+/** Yields the embedded messages that have the given field number. */
 function* messagesIn(bytes: Uint8Array, number: number, fields: FieldsLeft): IterableIterator<Uint8Array> {
   const reader = new ProtobufReader(bytes, fields);
   while (reader.next()) {

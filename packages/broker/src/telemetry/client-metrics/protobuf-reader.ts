@@ -1,10 +1,10 @@
-// Protocol Buffers on the wire, as little of it as OTLP metrics need: fields in any order, unknown ones skipped.
+// A minimal Protocol Buffers reader for OTLP metrics. Fields may come in any order, and unknown fields can be
+// skipped.
 //
 //   message:  [tag][value] [tag][value] ...       tag: (field number << 3) | wire type, a varint
 //   types:    0 varint    1 eight bytes    2 length, then that many bytes    5 four bytes
 //
-// A library would be some hundred kilobytes for four kinds of values. Must stay true: whatever the bytes, reading ends, and either gives
-// fields or throws ProtobufError.
+// Invariants: for any input, reading terminates and either yields fields or throws ProtobufError.
 
 export class ProtobufError extends Error {
   override readonly name = 'ProtobufError';
@@ -12,21 +12,24 @@ export class ProtobufError extends Error {
 
 export const WireType = { VARINT: 0, I64: 1, LEN: 2, I32: 5 } as const;
 
-/** Field numbers end at 2^29 - 1, so a tag and any length that can be meant fit into 32 bits. */
+/** A 64-bit varint has at most ten bytes. */
 const MAX_VARINT_BYTES = 10;
 
-/** How many fields may still be read, in a message and all that lie within it: each takes time and memory, and two bytes are enough for one. */
+/**
+ * The number of fields that may still be read, shared by a message and its nested messages. A field can be as
+ * small as two bytes, but costs time and memory.
+ */
 export interface FieldsLeft {
   left: number;
 }
 
-/** Goes through the fields of one message: `next`, then one of the `take` methods that fits its type, or `skip`. */
+/** Iterates over the fields of one message. Call `next`, then either the matching `read` method or `skip`. */
 export class ProtobufReader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
   readonly #fields: FieldsLeft;
   #at = 0;
-  /** Of the field that `next` found. */
+  /** The number and wire type of the current field. */
   field = 0;
   wireType = 0;
 
@@ -36,7 +39,7 @@ export class ProtobufReader {
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
-  /** Moves to the next field; false at the end. */
+  /** Moves to the next field. Returns false at the end. */
   next(): boolean {
     if (this.#at >= this.#bytes.length) return false;
     if (this.#fields.left === 0) throw new ProtobufError('there are too many fields');
@@ -48,7 +51,7 @@ export class ProtobufReader {
     return true;
   }
 
-  /** A varint as a number; beyond 2^53 it is no longer exact. Negative ones, which have ten bytes, are read as unsigned. */
+  /** Loses precision above 2^53. Negative values are read as unsigned. */
   takeVarint(): number {
     this.#expect(WireType.VARINT);
     return this.#varint();
@@ -59,13 +62,13 @@ export class ProtobufReader {
     return this.#view.getFloat64(this.#advance(8), true);
   }
 
-  /** A signed number of eight bytes; beyond 2^53 no longer exact. */
+  /** Reads a signed 64-bit integer. Loses precision above 2^53. */
   takeFixed64(): number {
     this.#expect(WireType.I64);
     return Number(this.#view.getBigInt64(this.#advance(8), true));
   }
 
-  /** A view of the bytes. */
+  /** Returns a view, not a copy. */
   takeBytes(): Uint8Array {
     this.#expect(WireType.LEN);
     const length = this.#varint();
@@ -114,7 +117,7 @@ export class ProtobufReader {
     throw new ProtobufError(`a varint has more than ${MAX_VARINT_BYTES} bytes`);
   }
 
-  /** Moves on by `count` bytes; where they begin. */
+  /** Advances by `count` bytes and returns their start position. */
   #advance(count: number): number {
     const start = this.#at;
     if (count > this.#bytes.length - start)

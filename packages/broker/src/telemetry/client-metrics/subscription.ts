@@ -1,12 +1,11 @@
-// What a client is asked to push (KIP-714): all subscriptions that match it, as one.
+// Merges all client metrics subscriptions (KIP-714) that match a client into one: the union of their metrics,
+// at the shortest interval.
 //
-//   subscription a: metrics org.apache.kafka.producer., every 60 s, match client_id=app-.*  \
-//   subscription b: metrics *, every 30 s, match anyone                                      > app-1: *, every 30 s, id 0x1f...
-//
-// Must stay true: the id says what is asked of whom. A client that pushes under another id has been told something older.
+// Invariants: the subscription ID is a hash of the client instance ID, the metrics and the interval. A push
+// with a different ID is based on an outdated subscription.
 import { crc32c } from '@moldau/protocol/crc32c.ts';
 
-/** What a subscription can tell clients apart by. */
+/** The client attributes that a subscription can match on. */
 export const CLIENT_SELECTORS = [
   'client_instance_id',
   'client_id',
@@ -17,35 +16,35 @@ export const CLIENT_SELECTORS = [
 ] as const;
 export type ClientSelector = (typeof CLIENT_SELECTORS)[number];
 
-/** In a list of metrics: all that the client has. */
+/** Subscribes to all metrics. */
 export const ALL_METRICS = '*';
 
-/** Says whether a text is what is looked for, all of it. */
+/** A pattern that must match the whole string. */
 export interface TextPattern {
   matches(text: string): boolean;
 }
 
-/** One resource of type client-metrics. */
+/** One config resource of type client-metrics. */
 export interface ClientMetricsSubscription {
-  /** Prefixes of names, or `*`. */
+  /** Metric name prefixes, or `*`. */
   readonly metrics: readonly string[];
   readonly intervalMs: number;
-  /** What the client must be, in full; empty: any. */
+  /** All patterns must match. If empty, every client matches. */
   readonly match: ReadonlyMap<ClientSelector, TextPattern>;
 }
 
-/** Who a client is, as far as it has told; by selector. */
+/** A client's value for each selector. Undefined if the client has not reported it. */
 export type ClientIdentity = Readonly<Record<ClientSelector, string | undefined>>;
 
-/** What is asked of one client. */
+/** The merged subscription of one client. */
 export interface ClientTask {
   readonly subscriptionId: number;
-  /** Empty: nothing. */
+  /** Empty if the client should push nothing. */
   readonly metrics: readonly string[];
   readonly pushIntervalMs: number;
 }
 
-/** @param defaultIntervalMs how often a client asks again when no subscription matches it */
+/** @param defaultIntervalMs the polling interval if no subscription matches */
 export function clientTask(
   client: ClientIdentity,
   subscriptions: Iterable<ClientMetricsSubscription>,
@@ -60,11 +59,11 @@ export function clientTask(
   }
   const metrics = names.has(ALL_METRICS) ? [ALL_METRICS] : [...names].sort();
   const asked = `${client.client_instance_id}/${pushIntervalMs}/${metrics.join(',')}`;
-  // The protocol's field is a signed 32-bit number.
+  // The protocol field is a signed 32-bit integer.
   return { subscriptionId: crc32c(Buffer.from(asked)) | 0, metrics, pushIntervalMs };
 }
 
-/** What is longer matches nothing: the patterns of all subscriptions are tried on it. */
+/** Longer values never match. This bounds the cost of trying every subscription's patterns. */
 const MAX_MATCHED_LENGTH = 512;
 
 function matches(client: ClientIdentity, match: ReadonlyMap<ClientSelector, TextPattern>): boolean {

@@ -1,13 +1,14 @@
-// What goes wrong among several machines, by the seed: processes die or stop in order, and are started again; they are cut off from PostgreSQL and come back as
-// zombies; the object store goes away, answers get lost, the network cuts and delays.
+// Injects seeded faults into a multi-machine cluster. Processes crash, shut down and restart, or lose their
+// PostgreSQL connection and return as zombies. Object storage becomes unavailable, responses are lost, and
+// the network drops and delays connections.
 import type { FaultObserver } from '../simulation/fault-injector.ts';
 import { violated, type SimulatedRun } from '../simulation/world.ts';
 import { hostOf, type SimulatedMachines } from './simulated-machines.ts';
 
 const SUPERVISION_MS = 10;
-/** Longer than a lease now and then, so that others have taken over when it is back. */
+/** Sometimes longer than a lease, so that the machine's partitions fail over before it returns. */
 const LONGEST_CUT_MS = 2500;
-/** How likely something that is under way provokes a fault, and how soon that comes. */
+/** The probability that an in-flight operation triggers a fault, and the maximum delay of that fault. */
 const PROVOKED = 0.1;
 const SOON_MS = 50;
 
@@ -19,7 +20,7 @@ export class MachineFaults {
   readonly #stopping = new Set<number>();
   readonly counts: Record<string, number> = {};
   #calm = false;
-  /** Faults come. */
+  /** True while faults are being injected. */
   #active = false;
 
   constructor(
@@ -34,7 +35,7 @@ export class MachineFaults {
     this.#hosts = hosts;
   }
 
-  /** Keeps all processes running until the world is over. */
+  /** Restarts stopped processes until the run ends. */
   async supervise(): Promise<void> {
     const machines = this.#machines;
     while (!this.#world.over) {
@@ -64,7 +65,7 @@ export class MachineFaults {
     }
   }
 
-  /** Faults for about `durationMs`, then everything is healthy. */
+  /** Injects faults for about `durationMs`, then heals everything. */
   async run(durationMs: number): Promise<void> {
     const { scheduler, random } = this.#machines;
     this.#active = true;
@@ -78,7 +79,7 @@ export class MachineFaults {
     this.#calm = true;
   }
 
-  /** Within a moment a machine dies, or is cut off. */
+  /** May crash or disconnect a machine within the next few milliseconds. */
   provoke(): void {
     const machines = this.#machines;
     const { random, scheduler } = machines;

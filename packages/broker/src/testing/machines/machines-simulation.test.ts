@@ -2,9 +2,12 @@ import assert from 'node:assert/strict';
 import test from 'node:test';
 import { runMachinesSimulation, runMachinesTransactions } from './machines-simulation.ts';
 
-/** Others are tried by `npm run test:crash`. */
+/** `npm run test:crash` runs more seeds. */
 const SEEDS = 2;
-/** 10 and 18: what a process had given up it still described to the next owner, without its open transactions. */
+/**
+ * Regression seeds: a process described a partition that it had released to the next leader, without its open
+ * transactions.
+ */
 const TRANSACTION_SEEDS = [10, 18];
 
 for (let seed = 1; seed <= SEEDS; seed++) {

@@ -1,4 +1,5 @@
-// The runs of the embedded engine on several machines with one broker each: the same actors, the same promises, another engine, other faults.
+// Runs the cluster and transaction simulations on the cluster engine, with one broker per machine. The
+// workloads and checks are the same, but the faults differ.
 import { runSimulation, SIMULATION_SETTINGS, type ClusterSimulationResult } from '../cluster-simulation.ts';
 import type { SimulatedEngine } from '../simulation/engine.ts';
 import {

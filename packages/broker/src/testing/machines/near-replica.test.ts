@@ -1,4 +1,4 @@
-// Reading at a broker near the client, which does not lead.
+// Tests fetching from a follower in the client's rack (KIP-392).
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
@@ -100,7 +100,7 @@ test('a compacted topic is read at its leader, wherever the client is', async ()
 const valuesOf = (data: PartitionData): string[] =>
   recordsIn(inOnePiece(data.records)).map(({ value }) => value);
 
-/** As clients do: asks again while the replica opens the partition. */
+/** Retries on OFFSET_NOT_AVAILABLE, as clients do. */
 async function available(
   machines: SimulatedMachines,
   client: SimulatedClient,

@@ -1,4 +1,4 @@
-// Processes of one cluster know each other, whatever its access rules say of strangers.
+// Tests that brokers authenticate to each other and are not subject to client ACLs.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import {

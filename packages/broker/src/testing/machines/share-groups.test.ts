@@ -1,4 +1,4 @@
-// A share group on several machines: its members, its records and its state are with three brokers, each of which may go.
+// Tests share group failover between machines.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import {
@@ -15,7 +15,7 @@ import { SimulatedMachines } from './simulated-machines.ts';
 const TOPIC = 'jobs';
 const SETTINGS = ['share.coordinator.state.topic.num.partitions=3'];
 
-/** A member joins, as its client does: until the coordinator is there and the group has begun with the topic. */
+/** Sends heartbeats until the coordinator is available and has assigned the topic. */
 async function join(machines: SimulatedMachines, groupId: string): Promise<void> {
   for (;;) {
     const { nodeId } = await findCoordinator(await machines.connect(), groupId);
@@ -61,7 +61,7 @@ test('another machine leads the partition: what was accepted is not delivered ag
   );
 });
 
-/** As clients do: asks again while the state of the group is on its way to its new place. */
+/** Retries, as clients do, until the share state has been loaded on the new leader. */
 async function eventually(machines: SimulatedMachines, member: ShareMember): Promise<string> {
   for (;;) {
     const taken = await member.take([], { maxWaitMs: 1_000 });

@@ -1,11 +1,13 @@
-// Several machines in the simulated world: on each a process with one broker, the real composition (startBrokers), over the shared log engine, one simulated
-// sequencer, one simulated object store, and one simulated metadata.
+// Simulates a cluster of machines. Each runs the real broker process (startBrokers) with one broker on the
+// cluster engine. They share a simulated sequencer, object store and metadata store.
 //
 //   clients --network--> machine 0: startBrokers --+--> metadata, leases
 //                        machine 1: startBrokers --+--> sequencer
 //                        machine 2: startBrokers --+--> object store
 //
-// Must stay true: the same seed gives the same run; nothing of a dead process is heard of again, but what it had asked for may still happen.
+// Invariants:
+// - The same seed gives the same run.
+// - A crashed process does nothing further, but operations that it had already sent may still take effect.
 import assert from 'node:assert/strict';
 import type { Address } from '@moldau/runtime';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
@@ -34,23 +36,22 @@ import { SimulatedMetadata, type MetadataMember } from './simulated-metadata.ts'
 
 const PORT = 9092;
 const EXPIRY_MS = 50;
-/** What happens every few seconds otherwise happens all the time: runs are short. */
+/** Background tasks run far more often than in production, because simulations are short. */
 const SETTINGS = { snapshotIntervalMs: 40, mergeIntervalMs: 60, mergeMinRows: 4, sweepIntervalMs: 200 };
 
 export interface MachinesOptions {
   readonly seed: number;
   readonly machines: number;
-  /** `key=value` each; `{machine}` stands for the name of each. */
+  /** Broker configs as `key=value`. `{machine}` is replaced by the machine's host name. */
   readonly settings?: readonly string[];
-  /** Checks that are taken out, to see that a run notices. */
+  /** A safeguard to disable, to verify that the simulation detects its absence. */
   readonly leftOut?: LeftOut | undefined;
 }
 
-/** The process on a machine. */
 interface Process {
   readonly clock: SimulatedProcessClock;
   readonly metadata: MetadataMember;
-  /** Its way to the tables of the logs. */
+  /** The process's connection to the sequencer tables. */
   readonly database: Unreliable;
   readonly objects: SimulatedProcessObjectStore;
   running: RunningBrokers | undefined;
@@ -94,7 +95,7 @@ export class SimulatedMachines implements SimulatedBrokers {
     return this.#processes.some((process) => process?.running !== undefined);
   }
 
-  /** The brokers that have heard of every change. */
+  /** Returns the brokers whose metadata is up to date. */
   current(): readonly Broker[] {
     return this.#processes.flatMap((process) =>
       process?.metadata.image === this.metadata.image ? (process.running?.brokers ?? []) : [],
@@ -109,7 +110,7 @@ export class SimulatedMachines implements SimulatedBrokers {
     await Promise.all([...this.#processes.keys()].map((machine) => this.start(machine)));
   }
 
-  /** Starts the process of a machine. Rejects with the reason when it does not start, or never settles when it dies before. */
+  /** Starts a machine's process. Rejects if startup fails, and never settles if the process crashes first. */
   async start(machine: number): Promise<void> {
     assert(this.#processes[machine] === undefined, 'one process a machine');
     const { scheduler } = this;
@@ -184,14 +185,14 @@ export class SimulatedMachines implements SimulatedBrokers {
     };
   }
 
-  /** An orderly stop. */
+  /** Shuts the process down gracefully. */
   async stop(machine: number): Promise<void> {
     const process = this.#processes[machine];
     await process?.running?.stop();
     if (this.#processes[machine] === process) this.crash(machine);
   }
 
-  /** The process dies. */
+  /** Kills the process. */
   crash(machine: number): void {
     const process = this.#processes[machine];
     if (process === undefined) return;
@@ -203,7 +204,7 @@ export class SimulatedMachines implements SimulatedBrokers {
     this.network.crash(hostOf(machine));
   }
 
-  /** The process goes on, but hears nothing of PostgreSQL. */
+  /** Disconnects the process from PostgreSQL without stopping it. */
   cutOff(machine: number): void {
     this.#processes[machine]?.metadata.cut();
     this.#processes[machine]?.database.pause();

@@ -1,11 +1,13 @@
-// The metadata of a simulated cluster of several processes: one image that counts, which each process follows after a delay, and leases.
+// Simulates the cluster's metadata store and leases. There is one authoritative image, which each process
+// follows with a delay.
 //
-//   propose --travels--> decided on the image that counts --> the fences follow --travels, in order--> every process publishes it
-//                                                                                                         the proposer is answered
+// A proposal is applied to the authoritative image and then replicated to all processes in order. It resolves
+// once the proposer has received it.
 //
-// A process that is cut off hears nothing and is not heard: after its lease the others go on without it. When it is back it finds out, and joins anew.
+// A disconnected process neither receives changes nor renews its lease. When the lease expires, the others
+// remove it. It rejoins when it reconnects.
 //
-// Must stay true: as in PostgreSQL, a change of a leader and the fence that belongs to it are one step.
+// Invariants: as in PostgreSQL, a leader change and its fencing are atomic.
 import assert from 'node:assert/strict';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import type { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
@@ -42,7 +44,7 @@ export class SimulatedMetadata {
     this.image = applyChanges(emptyImage(), [{ kind: 'cluster-created', clusterId: CLUSTER_ID }]);
   }
 
-  /** What a process has of it. */
+  /** Creates the metadata store of one process. */
   member(): MetadataMember {
     const member = new MetadataMember(this);
     this.members.add(member);
@@ -57,7 +59,7 @@ export class SimulatedMetadata {
     for (const member of this.members) member.hear({ image: this.image, topics: topicsOf(changes) });
   }
 
-  /** Ends the sessions of those who were not heard of for the lease. */
+  /** Removes the brokers whose lease has expired. */
   expire(): void {
     const nowMs = this.scheduler.clock.monotonic();
     const ended = [...this.members].filter((member) => member.joined && nowMs - member.heardAtMs > LEASE_MS);
@@ -69,7 +71,7 @@ export class SimulatedMetadata {
   join(member: MetadataMember): void {
     for (const other of this.members)
       if (other !== member && other.joined && other.broker.id === member.broker.id) this.#forget(other);
-    // What the process of before had under way must not count any more.
+    // Fence the in-flight writes of the broker's previous process.
     if (this.image.brokers.has(member.broker.id) && this.image.brokers.size > 1)
       this.#setBrokers(new Set([member.broker.id]));
     const others = [...this.image.brokers.values()].filter(({ id }) => id !== member.broker.id);
@@ -101,7 +103,7 @@ export class SimulatedMetadata {
 export class MetadataMember implements MetadataStore {
   readonly #metadata: SimulatedMetadata;
   readonly #published: PublishedImage;
-  /** What is on its way here, oldest first. */
+  /** Updates that have not been delivered yet, oldest first. */
   readonly #coming: Published[] = [];
   #waiting: { readonly version: number; readonly done: () => void }[] = [];
   #broker: BrokerImage | undefined;
@@ -160,7 +162,7 @@ export class MetadataMember implements MetadataStore {
     return this.#metadata.scheduler.clock.monotonic() - this.heardAtMs <= LEASE_MS;
   }
 
-  /** An orderly end: others lead at once. */
+  /** Leaves gracefully, so that other brokers take over immediately. */
   async leave(): Promise<void> {
     await this.#travel();
     if (this.#cut || !this.joined) return;
@@ -173,7 +175,7 @@ export class MetadataMember implements MetadataStore {
     this.kill();
   }
 
-  /** Nothing more is heard of the process. Its lease goes on until it ends. */
+  /** Kills the process. Its lease remains until it expires. */
   kill(): void {
     this.#alive = false;
     if (!this.joined) this.#metadata.members.delete(this);
@@ -183,7 +185,7 @@ export class MetadataMember implements MetadataStore {
     return this.#alive;
   }
 
-  /** Nothing passes between the process and the metadata until `heal`. */
+  /** Disconnects the process from the metadata until `heal` is called. */
   cut(): void {
     this.#cut = true;
   }

@@ -1,4 +1,5 @@
-// What a broker that was replaced without hearing of it says of offsets: those of groups, and the ends of partitions.
+// Tests that a broker which may have been replaced does not report stale committed offsets or log end
+// offsets.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { ErrorCode } from '@moldau/protocol';
@@ -33,7 +34,7 @@ test('it refuses in the oldest version too, which has no error code for the whol
       const errorOf = async () => (await offsets()).topics[0]?.partitions[0]?.errorCode;
       while ((await errorOf()) !== ErrorCode.NONE) await machines.sleep(10);
 
-      // Its metadata stand still; what it asks the sequencer is answered.
+      // The broker's metadata is frozen, but it can still reach the sequencer.
       machines.process(found.nodeId)!.metadata.cut();
       await machines.sleep(LEASE_MS + 100);
       assert.equal(await errorOf(), ErrorCode.NOT_COORDINATOR);
@@ -56,7 +57,7 @@ test('a leader whose lease has ended tells of no end, and takes the position of 
       };
       const errorAt = async (offset: number) => (await fetch(leader, 'clicks', offset)).errorCode;
 
-      // It cannot know that the others are no better off.
+      // The leader cannot know that the other machines are disconnected too.
       for (const machine of [0, 1, 2]) machines.cutOff(machine);
       await machines.sleep(LEASE_MS + 100);
       assert.equal(await errorOfEnd(5), ErrorCode.OFFSET_NOT_AVAILABLE);

@@ -1,4 +1,4 @@
-// What clients notice when their broker loses the cluster, and the cluster goes on without it.
+// Tests what clients see when their broker is disconnected from the cluster.
 import assert from 'node:assert/strict';
 import test from 'node:test';
 import { batchOf } from '../batches.ts';

@@ -1,7 +1,8 @@
-// How an actor reaches the brokers: a connection to each, made again when it is lost, requests with a time limit, and who leads or coordinates what.
+// A simulated actor's connections to the brokers, with reconnection, request timeouts, and leader and
+// coordinator lookup.
 //
-// Must stay true: once a request has failed for lack of an answer, nothing that was sent before reaches the broker after what is sent later: hence
-// the pause before a new connection is used.
+// Invariants: requests from a failed connection never arrive after those from its replacement. A new
+// connection is therefore used only after a delay.
 import type { Codec } from '@moldau/protocol';
 import {
   findCoordinatorRequest,
@@ -13,13 +14,13 @@ import { findCoordinator } from '../group-calls.ts';
 import { Disconnected, type SimulatedClient } from '../simulated-client.ts';
 import type { SimulatedBrokers } from './world.ts';
 
-/** Longer than anything travels, in ms. */
+/** Longer than any network delay. */
 const SETTLING_MS = 40;
 const REQUEST_LIMIT_MS = 5000;
-/** FindCoordinator: of transactional ids. */
+/** The FindCoordinator key type for transactional IDs. */
 const TRANSACTION = 1;
 
-/** No answer came; whether the request had its effect is not known. */
+/** No response arrived. The request may or may not have taken effect. */
 export class Unanswered extends Error {
   override readonly name = 'Unanswered';
 }
@@ -29,7 +30,7 @@ export class BrokerConnections {
   readonly #host: string;
   readonly #clients = new Map<number, Promise<SimulatedClient>>();
   readonly #leaders = new Map<string, number>();
-  /** The newest leader epoch that was heard of, by partition: brokers that know less are not believed (KIP-320). */
+  /** The highest leader epoch seen per partition. Metadata with an older epoch is ignored (KIP-320). */
   readonly #epochs = new Map<string, number>();
   readonly #brokers: number;
 
@@ -39,7 +40,7 @@ export class BrokerConnections {
     this.#brokers = brokers;
   }
 
-  /** @throws Unanswered */
+  /** @throws NoResponseError */
   async request<Request, Response>(
     broker: number,
     request: Codec<Request>,
@@ -51,7 +52,11 @@ export class BrokerConnections {
     return this.use(broker, (client) => client.request(request, response, message, version), limitMs);
   }
 
-  /** Does something with the connection to a broker, within a time limit. @throws Unanswered */
+  /**
+   * Runs `action` with the connection to a broker, within a timeout.
+   *
+   * @throws NoResponseError
+   */
   async use<Result>(
     broker: number,
     action: (client: SimulatedClient) => Promise<Result>,
@@ -71,7 +76,11 @@ export class BrokerConnections {
     }
   }
 
-  /** The number of the broker that leads a partition. @throws Unanswered */
+  /**
+   * Returns the index of the partition's leader.
+   *
+   * @throws NoResponseError
+   */
   async leader(topic: string, partition: number): Promise<number> {
     const key = `${topic}/${partition}`;
     const known = this.#leaders.get(key);
@@ -86,18 +95,18 @@ export class BrokerConnections {
     return this.#leaders.get(key) ?? this.#any();
   }
 
-  /** The leader epoch that goes with `leader`; -1 when none is known. */
+  /** Returns the epoch of the cached leader, or -1 if there is none. */
   leaderEpoch(topic: string, partition: number): number {
     return this.#epochs.get(`${topic}/${partition}`) ?? -1;
   }
 
-  /** @throws Unanswered */
+  /** @throws NoResponseError */
   async coordinator(group: string): Promise<number> {
     const { nodeId } = await this.use(this.#any(), (client) => findCoordinator(client, group));
     return this.#numberOf(nodeId);
   }
 
-  /** @throws Unanswered */
+  /** @throws NoResponseError */
   async transactionCoordinator(transactionalId: string): Promise<number> {
     const { coordinators } = await this.use(this.#any(), (client) =>
       ask(client, findCoordinatorRequest, findCoordinatorResponse, {
@@ -108,7 +117,7 @@ export class BrokerConnections {
     return this.#numberOf(coordinators[0]?.nodeId ?? -1);
   }
 
-  /** What was known of leaders is out of date. */
+  /** Clears the leader cache. */
   forgetLeaders(): void {
     this.#leaders.clear();
   }
@@ -117,7 +126,7 @@ export class BrokerConnections {
     return this.#cluster.random.integer(this.#brokers);
   }
 
-  /** Brokers are numbered in order of their ids, which are the same in every process. */
+  /** Brokers are indexed in ID order, and their IDs do not change across restarts. */
   #numberOf(brokerId: number): number {
     return this.#cluster.alive ? Math.max(0, this.#cluster.indexOf(brokerId)) : this.#any();
   }
@@ -147,7 +156,10 @@ export class BrokerConnections {
   }
 }
 
-/** Tries until there is a result (not undefined) or `ended`; an Unanswered counts as none. Waits a little between tries. */
+/**
+ * Retries `attempt` with a short backoff until it returns a value or `ended` returns true. NoResponseError
+ * causes a retry.
+ */
 export async function untilAnswered<Result>(
   cluster: SimulatedBrokers,
   ended: () => boolean,

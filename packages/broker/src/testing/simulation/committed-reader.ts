@@ -1,5 +1,5 @@
-// Reads one partition of the copy as a consumer with isolation level read_committed does, from its beginning on and then on and on, and judges what it
-// gets (copy-history.ts).
+// Continuously reads one output partition with read_committed, and verifies the records against
+// copy-history.ts.
 import { ErrorCode } from '@moldau/protocol';
 import type { PartitionData } from '@moldau/protocol/generated/fetch.ts';
 import { batchNextOffset } from '@moldau/protocol/records/batch-header.ts';
@@ -23,7 +23,7 @@ export class CommittedReader {
   readonly #connections: BrokerConnections;
   readonly #random: SeededRandom;
   #position = 0;
-  /** The last answer left nothing open: the last stable offset was the end. */
+  /** True if the last fetch reached the high watermark with no open transaction. */
   #isStable = false;
 
   constructor(
@@ -45,7 +45,7 @@ export class CommittedReader {
     return `${this.#topic}/${this.#partition}`;
   }
 
-  /** Why there is no rest yet. */
+  /** Why this reader has not converged, or undefined if it has. */
   get unrest(): string | undefined {
     return this.#isStable
       ? undefined
@@ -74,7 +74,7 @@ export class CommittedReader {
       this.#connections.forgetLeaders();
       return;
     }
-    // A replica, and a leader that was replaced without hearing of it, know less at times, and tell no less truth.
+    // Followers and replaced leaders may report older offsets, which is not a violation.
     const problems = this.#world.cluster.lagging
       ? []
       : this.#history.stableOffset(this.name, data.lastStableOffset, data.highWatermark);
@@ -98,7 +98,7 @@ export class CommittedReader {
   }
 }
 
-/** The offset behind the last batch of an answer. */
+/** Returns the offset after the last batch of a fetch response. */
 export function endOf(data: PartitionData): number | undefined {
   const bytes = inOnePiece(data.records);
   let end: number | undefined;

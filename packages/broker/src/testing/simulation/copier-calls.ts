@@ -1,5 +1,5 @@
-// The requests of one transactional copier, in the versions of its flavour, each to the broker that answers for it; every one resolves to the error in
-// its answer. Rejects with Unanswered when none came.
+// The requests of one transactional copier. Each is sent to the right leader or coordinator, resolves to the
+// response's error code, and rejects with NoResponseError if there is no response.
 import { ErrorCode } from '@moldau/protocol';
 import {
   addOffsetsToTxnRequest,
@@ -24,7 +24,10 @@ import { ask } from '../ask.ts';
 import { batchOf } from '../batches.ts';
 import type { BrokerConnections } from './broker-connections.ts';
 
-/** V1: a client adds partitions to its transactions and keeps its epoch. V2 (KIP-890): the broker adds them; each end raises the epoch. */
+/**
+ * In V1, the client adds partitions and keeps its epoch. In V2 (KIP-890), the broker adds them and each
+ * EndTxn bumps the epoch.
+ */
 export type Flavour = 'V1' | 'V2';
 
 export interface Producer {
@@ -49,7 +52,7 @@ const VERSIONS: Readonly<Record<Flavour, Versions>> = {
 /** The last version in which clients add partitions. */
 const ADD_PARTITIONS = 3;
 const ADD_OFFSETS = 3;
-/** The last version in which topics are named. */
+/** The last version that identifies topics by name. */
 const OFFSET_FETCH_BY_NAME = 9;
 const PRODUCE_LIMIT_MS = 1000;
 
@@ -66,7 +69,7 @@ export class CopierCalls {
     this.#versions = VERSIONS[flavour];
   }
 
-  /** What is known of leaders and coordinators may be out of date. */
+  /** Clears the cached leaders and coordinators. */
   lookAgain(): void {
     this.#transactionCoordinator = undefined;
     this.#groupCoordinator = undefined;
@@ -145,7 +148,7 @@ export class CopierCalls {
     return answer.responses[0]?.partitionResponses[0]?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
   }
 
-  /** @param offsets by source partition */
+  /** @param offsets keyed by source partition */
   async commitOffsets(producer: Producer, offsets: ReadonlyMap<number, number>): Promise<number> {
     const broker = await this.#groups();
     const partitions = [...offsets].map(([partitionIndex, committedOffset]) => ({
@@ -160,7 +163,10 @@ export class CopierCalls {
     return firstError(answer.topics.flatMap((topic) => topic.partitions.map(({ errorCode }) => errorCode)));
   }
 
-  /** The offset that the group has committed for the source partition, -1 for none; UNSTABLE_OFFSET_COMMIT while a transaction may change it. */
+  /**
+   * Returns the group's committed offset for a source partition, or -1. The error is UNSTABLE_OFFSET_COMMIT
+   * while a transaction may change it.
+   */
   async stableOffset(source: number): Promise<{ error: number; offset: number }> {
     const broker = await this.#groups();
     const fields = {
@@ -185,7 +191,7 @@ export class CopierCalls {
     return { error, offset: partition?.committedOffset ?? -1 };
   }
 
-  /** @returns the producer to go on with */
+  /** @returns the error code and the producer identity for the next transaction */
   async endTransaction(
     producer: Producer,
     committed: boolean,

@@ -1,18 +1,18 @@
-// What is known of a copy that is made exactly once: records 0, 1, 2 ... of each source partition are written to the partition of the copy with its
-// number and to the one partition of the audit, in transactions which also commit how far the source is done.
+// The model that checks exactly-once copying.
 //
-// A copied record's value names its source partition, its number there and the attempt (one transaction of one copier) that wrote it:
-// `source.number.attempt`. So whoever reads can tell whose transaction a record is of, and what has become of that:
+// Records 0, 1, 2 ... of each source partition are copied to the output partition with the same index and to
+// a single audit partition. The same transaction commits the source offsets. Each value is
+// `source.number.attempt`, where an attempt is one transaction of one copier.
 //
-//   open --EndTxn(commit) sent--> committing --NONE--> committed
-//     |                               +------fenced--> committing: nobody has told; what is there tells
-//     +--EndTxn(abort) sent, or given up: never read by anyone who reads committed records only
+//   open --EndTxn(commit) sent--> committing --acknowledged--> committed
+//     |                               +--fenced: outcome unknown, stays committing
+//     +--aborted or abandoned--> aborted
 //
-// Must stay true, and checked here:
-//   - nothing is read of an attempt before its commit was asked for, nor of one that was aborted;
-//   - in each partition the records of a source are there in order, without gaps, each once, at the same offset for ever;
-//   - an attempt is there wholly or not at all, in every partition and in the offsets; one whose commit was acknowledged is there;
-//   - neither committed offsets nor the last stable offset ever go back.
+// Checked invariants:
+// - No record is read from an attempt that is open or aborted.
+// - Each partition has each source's records once, in order and without gaps, at offsets that never change.
+// - An attempt is atomic across all partitions and offsets. An acknowledged commit is visible.
+// - Neither committed offsets nor the last stable offset go backwards.
 
 export interface Position {
   readonly source: number;
@@ -26,12 +26,12 @@ interface Attempt {
   readonly copier: string;
   readonly positions: readonly Position[];
   outcome: Outcome;
-  /** By partition of the targets: how many of its records were read there. */
+  /** The number of this attempt's records that were read, by output partition. */
   readonly seen: Map<string, number>;
 }
 
 interface Target {
-  /** By source: how many of its records were read. */
+  /** The number of records read, by source. */
   readonly next: Map<number, number>;
   readonly known: Map<number, string>;
   stable: number;
@@ -43,25 +43,25 @@ export const copyOf = (source: number): string => `copy/${source}`;
 export class CopyHistory {
   readonly #attempts = new Map<number, Attempt>();
   readonly #targets = new Map<string, Target>();
-  /** By source: the largest committed offset that anyone was told of. */
+  /** The highest committed offset that was observed, by source. */
   readonly #committed = new Map<number, number>();
   committedAttempts = 0;
   abortedAttempts = 0;
   fencedAttempts = 0;
 
-  /** A transaction begins that is to copy these records. */
+  /** Records the start of a transaction that copies these records. Returns its attempt ID. */
   begin(copier: string, positions: readonly Position[]): number {
     const id = this.#attempts.size;
     this.#attempts.set(id, { id, copier, positions, outcome: 'open', seen: new Map() });
     return id;
   }
 
-  /** From now on it may be read. */
+  /** Records that the commit was sent. The records may be read from now on. */
   committing(id: number): void {
     this.#attempt(id).outcome = 'committing';
   }
 
-  /** The commit was acknowledged. */
+  /** Records that the commit was acknowledged. */
   committed(id: number): string[] {
     const attempt = this.#attempt(id);
     attempt.outcome = 'committed';
@@ -70,7 +70,7 @@ export class CopyHistory {
     return [];
   }
 
-  /** It never asked for its commit, or the broker said that it is aborted. */
+  /** Records that the attempt never requested a commit, or that the broker reported it as aborted. */
   aborted(id: number): string[] {
     const attempt = this.#attempt(id);
     attempt.outcome = 'aborted';
@@ -78,12 +78,15 @@ export class CopyHistory {
     return attempt.seen.size === 0 ? [] : [`${name(attempt)} was read, and is aborted`];
   }
 
-  /** The largest committed offset that is known; to be taken before the request whose answer is judged. */
+  /**
+   * Returns the highest known committed offset. Read it before sending the request that will be checked
+   * against it.
+   */
   committedOffset(source: number): number {
     return this.#committed.get(source) ?? 0;
   }
 
-  /** A stable offset that was fetched. `before`: what was known when it was asked for. */
+  /** Checks a fetched stable offset against `before`, the known offset when the request was sent. */
   fetched(source: number, offset: number, before: number): string[] {
     const problems =
       offset < before
@@ -93,7 +96,7 @@ export class CopyHistory {
     return problems;
   }
 
-  /** What a fetch of committed records said of a target partition. */
+  /** Checks the offsets that a read_committed fetch reported for an output partition. */
   stableOffset(partition: string, stable: number, highWatermark: number): string[] {
     const target = this.#target(partition);
     const problems: string[] = [];
@@ -105,7 +108,7 @@ export class CopyHistory {
     return problems;
   }
 
-  /** A record as a consumer of committed records got it, for the first time. */
+  /** Checks a record that a read_committed consumer received for the first time. */
   read(partition: string, offset: number, value: string): string[] {
     const target = this.#target(partition);
     target.known.set(offset, value);
@@ -122,12 +125,12 @@ export class CopyHistory {
     return problems;
   }
 
-  /** How many records of the source were read in the partition. */
+  /** Returns how many of the source's records were read from the partition. */
   copied(partition: string, source: number): number {
     return this.#target(partition).next.get(source) ?? 0;
   }
 
-  /** All of a target partition, read once more when all is over. */
+  /** Checks the final read of an output partition against the earlier reads. */
   readAgain(
     partition: string,
     records: readonly { readonly offset: number; readonly value: string }[],
@@ -145,7 +148,7 @@ export class CopyHistory {
     return problems;
   }
 
-  /** Every attempt, when all is read. */
+  /** Checks the atomicity of every attempt, once everything has been read. */
   finish(): string[] {
     return [...this.#attempts.values()].flatMap((attempt) => {
       const wanted = new Map<string, number>([[AUDIT, attempt.positions.length]]);

@@ -1,4 +1,4 @@
-// The brokers of a simulated run, whatever they stand on, and what befalls them: the runs are the same for both engines.
+// Abstracts over the storage engines, so that the same simulations run on both.
 import type { Broker } from '../../broker.ts';
 import { SimulatedCluster, type ClusterOptions } from '../simulated-cluster.ts';
 import { FaultInjector, type FaultObserver } from './fault-injector.ts';
@@ -7,28 +7,32 @@ import type { SimulatedBrokers, SimulatedRun } from './world.ts';
 export interface SimulatedEngine {
   readonly cluster: SimulatedBrokers;
   readonly brokers: number;
-  /** Those that run and know all that has changed. */
+  /** Returns the running brokers whose metadata is up to date. */
   current(): readonly Broker[];
   start(): Promise<void>;
-  /** @param hosts that can be cut off from the brokers; may grow */
+  /**
+   * Creates the fault injector.
+   *
+   * @param hosts the hosts that may be partitioned from the brokers. The array may grow later.
+   */
   faults(world: SimulatedRun, hosts: readonly string[], observer?: FaultObserver): EngineFaults;
-  /** All that runs is gone at once, and starts again. */
+  /** Crashes all processes and starts them again. */
   restart(): Promise<void>;
   stop(): Promise<void>;
 }
 
 export interface EngineFaults {
-  /** How often each came. */
+  /** The number of injected faults, by type. */
   readonly counts: Readonly<Record<string, number>>;
-  /** Starts again what is down, until the world is over. */
+  /** Restarts stopped processes until the run ends. */
   supervise(): Promise<void>;
-  /** Faults for about so long, then everything is healthy. */
+  /** Injects faults for about this long, then heals everything. */
   run(durationMs: number): Promise<void>;
-  /** Something is under way that must not be seen half done: a good moment for a fault. */
+  /** Signals that an atomic operation is in flight, which is a good moment for a fault. */
   provoke(): void;
 }
 
-/** One process over one disk. */
+/** The local engine: one process on one disk. */
 export function embeddedEngine(options: ClusterOptions & { readonly brokers: number }): SimulatedEngine {
   const cluster = new SimulatedCluster(options);
   return {

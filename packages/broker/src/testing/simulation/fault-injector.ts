@@ -1,5 +1,5 @@
-// What goes wrong in a simulated run, by the seed: the power, the process, the network, the disk. And the supervisor that starts the broker again
-// whenever it is down, in the middle of which the next fault may come.
+// Injects seeded power, process, network and disk faults into a single-process simulation. Also restarts the
+// broker whenever it is down. The next fault may hit during that startup.
 import { LogError } from '../../log/partition-log.ts';
 import { MetadataError } from '../../metadata/metadata-store.ts';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
@@ -9,15 +9,18 @@ import { violated, type SimulatedRun } from './world.ts';
 const SUPERVISION_MS = 5;
 const STOP_LIMIT_MS = 5000;
 const PLENTY = 2 ** 40;
-/** How likely something that is under way provokes a fault, how soon that comes, and how much slower the disk is until then. */
+/**
+ * The probability that an in-flight operation triggers a fault, the range of its delay, and the maximum disk
+ * slowdown until then.
+ */
 const PROVOKED = 0.12;
 const SOONEST_MS = 20;
 const DOUBLINGS = 5;
 const MAX_SLOWNESS = 60;
 
-/** Told of what happens to the broker. */
+/** Is notified when the broker crashes or starts. */
 export interface FaultObserver {
-  /** It is about to die. */
+  /** Called just before a crash. */
   dying(): void;
   started(): void;
 }
@@ -28,10 +31,10 @@ export class FaultInjector {
   readonly #hosts: readonly string[];
   readonly #random: SeededRandom;
   readonly #observer: FaultObserver | undefined;
-  /** Faults are over: a start that fails now is a violation. */
+  /** True once faults have ended. A failed startup is then a violation. */
   #calm = false;
   #stopping = false;
-  /** Faults come. */
+  /** True while faults are being injected. */
   #active = false;
   readonly counts: Record<string, number> = {};
 
@@ -48,7 +51,7 @@ export class FaultInjector {
     this.#random = cluster.random.fork();
   }
 
-  /** Keeps the broker running until the world is over. */
+  /** Restarts the broker whenever it is down, until the run ends. */
   async supervise(): Promise<void> {
     const cluster = this.#cluster;
     while (!this.#world.over) {
@@ -79,7 +82,7 @@ export class FaultInjector {
     }
   }
 
-  /** Faults for about `durationMs`, then everything is healthy. */
+  /** Injects faults for about `durationMs`, then heals everything. */
   async run(durationMs: number): Promise<void> {
     const cluster = this.#cluster;
     this.#active = true;
@@ -90,7 +93,7 @@ export class FaultInjector {
     }
     this.#active = false;
     this.#heal();
-    // A disk that failed before may still take the broker down; from then on nothing may.
+    // An earlier disk fault may still stop the broker. After this, nothing may.
     await cluster.sleep(200);
     if (cluster.fatal !== undefined) cluster.processCrash();
     this.#heal();
@@ -98,8 +101,8 @@ export class FaultInjector {
   }
 
   /**
-   * Something is under way that must not be seen half done: now and then the disk becomes slow at once, and within a moment the power goes, the process
-   * dies, or the disk is full.
+   * Called while an atomic operation is in flight. Sometimes slows the disk, and shortly afterwards causes a
+   * power failure, a crash or a full disk.
    */
   provoke(): void {
     const cluster = this.#cluster;
@@ -107,7 +110,7 @@ export class FaultInjector {
     this.#count('provoked faults');
     cluster.disk.faults.slowDown(1 + this.#random.integer(MAX_SLOWNESS));
     const kind = this.#random.integer(4);
-    // The process survives that, and what it had appended is taken back.
+    // The process survives a full disk, and the failed appends are rolled back.
     if (kind === 0)
       cluster.disk.faults.fail({
         operation: 'write',

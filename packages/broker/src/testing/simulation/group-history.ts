@@ -1,4 +1,4 @@
-// What is known of one group: the commits that were acknowledged, and who holds what. A committed offset never goes back.
+// The model of one consumer group: its acknowledged commits and current assignments.
 
 interface Holding {
   readonly generation: number;
@@ -7,12 +7,15 @@ interface Holding {
 
 export class GroupHistory {
   readonly #committed = new Map<string, number>();
-  /** What each member was last assigned and still works on. */
+  /** The current assignment of each active member. */
   readonly #holdings = new Map<string, Holding>();
   commits = 0;
   rebalances = 0;
 
-  /** The largest offset whose commit was acknowledged; -1 for none. To be taken before the request whose answer is judged. */
+  /**
+   * Returns the highest acknowledged offset, or -1. Read it before sending the request that will be checked
+   * against it.
+   */
   committed(partition: string): number {
     return this.#committed.get(partition) ?? -1;
   }
@@ -31,7 +34,10 @@ export class GroupHistory {
     this.#holdings.delete(member);
   }
 
-  /** Why the group of `members` members is not at rest; undefined when it is: one generation, every partition with exactly one of them. */
+  /**
+   * Returns why the group is not stable. Returns undefined if all members are in one generation and each
+   * partition has exactly one owner.
+   */
   unrest(members: number, partitions: readonly string[]): string | undefined {
     const holdings = [...this.#holdings.values()];
     if (holdings.length !== members) return `${holdings.length} of ${members} members work`;

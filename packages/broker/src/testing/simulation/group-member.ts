@@ -1,5 +1,6 @@
-// A member of a classic consumer group, with one connection for the group and one for records: joins, shares partitions out if it leads, reads,
-// commits, keeps its heartbeat, and now and then dies or leaves, to come back as another.
+// A simulated member of a classic consumer group, with separate connections for the coordinator and for
+// fetching. It joins, assigns partitions if it is the leader, consumes, commits and sends heartbeats.
+// Occasionally it leaves or crashes, and returns as a new member.
 import { ErrorCode } from '@moldau/protocol';
 import {
   leaveGroupRequest,
@@ -24,11 +25,11 @@ import { mayRetry, violated, type World } from './world.ts';
 
 export const SESSION_TIMEOUT_MS = 1500;
 const REBALANCE_TIMEOUT_MS = 2000;
-/** A join waits for the others as long as the rebalance may take. */
+/** A join may wait for the whole rebalance. */
 const JOIN_LIMIT_MS = REBALANCE_TIMEOUT_MS + SESSION_TIMEOUT_MS + 1000;
 const GROUP = 'group';
 
-/** What tells a member to join again. */
+/** The errors that make a member rejoin. */
 const REJOIN: readonly ErrorCode[] = [
   ErrorCode.REBALANCE_IN_PROGRESS,
   ErrorCode.ILLEGAL_GENERATION,
@@ -43,7 +44,7 @@ export class GroupMember {
   readonly #random: SeededRandom;
   #memberId = '';
   #coordinator = 0;
-  /** Where to read on, by partition. */
+  /** The fetch position of each assigned partition. */
   readonly #positions = new Map<string, number>();
 
   constructor(world: World, name: string, connections: BrokerConnections, records: BrokerConnections) {
@@ -70,7 +71,7 @@ export class GroupMember {
     }
   }
 
-  /** Joins and learns its partitions, or undefined: try again. */
+  /** Joins the group and receives its assignment. Returns undefined if it must retry. */
   async #join(): Promise<Membership | undefined> {
     const init = {
       memberId: this.#memberId,
@@ -98,7 +99,7 @@ export class GroupMember {
     return membership;
   }
 
-  /** Every partition to one member, in turn. */
+  /** Assigns the partitions round-robin. */
   #plan({ members }: JoinGroupResponse): Record<string, string> {
     const plan = new Map<string, string[]>(members.map(({ memberId }) => [memberId, []]));
     const ids = [...plan.keys()];
@@ -116,7 +117,7 @@ export class GroupMember {
     return undefined;
   }
 
-  /** Finds where to read on. False: join again. */
+  /** Fetches the committed offsets. Returns false if the member must rejoin. */
   async #begin(membership: Membership): Promise<boolean> {
     const { group, cluster, partitions } = this.#world;
     for (const key of this.#positions.keys()) {
@@ -147,7 +148,7 @@ export class GroupMember {
     return true;
   }
 
-  /** Reads and commits until it has to join again, or its life is over. */
+  /** Consumes and commits until the member must rejoin or departs. */
   async #work(membership: Membership): Promise<void> {
     const { cluster } = this.#world;
     while (!this.#world.over) {
@@ -205,7 +206,7 @@ export class GroupMember {
     return true;
   }
 
-  /** Leaves in order, or falls silent; comes back as a new member. */
+  /** Leaves the group or just stops sending heartbeats. Returns later as a new member. */
   async #depart(membership: Membership): Promise<void> {
     this.#world.group.lets(this.#name);
     if (this.#random.chance(0.5)) {
@@ -219,7 +220,7 @@ export class GroupMember {
     await this.#world.cluster.sleep(this.#random.integer(2 * SESSION_TIMEOUT_MS));
   }
 
-  /** How far it has read, by partition. */
+  /** The fetch position of each assigned partition. */
   get positions(): ReadonlyMap<string, number> {
     return this.#positions;
   }

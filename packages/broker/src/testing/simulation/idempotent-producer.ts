@@ -1,5 +1,5 @@
-// An idempotent producer as Kafka's clients are: up to five batches of a partition under way, all that is not acknowledged sent again in the same
-// order with the same sequences until it is.
+// A simulated idempotent producer. Like Kafka's clients, it has up to five batches per partition in flight,
+// and resends unacknowledged batches in order with the same sequences.
 import { ErrorCode } from '@moldau/protocol';
 import {
   initProducerIdRequest,
@@ -24,7 +24,7 @@ interface PendingBatch {
   readonly values: readonly string[];
 }
 
-/** How sending one batch ended: acknowledged at an offset, refused, or not answered. */
+/** The result of sending a batch: its offset, an error, or undefined if there was no response. */
 type Sent = { readonly baseOffset: number } | { readonly error: number } | undefined;
 
 export class IdempotentProducer {
@@ -40,7 +40,7 @@ export class IdempotentProducer {
     this.#random = world.cluster.random.fork();
   }
 
-  /** Writes to every partition until the world drains; resolves when all of it is acknowledged. */
+  /** Produces to every partition until the run starts draining. Resolves once everything is acknowledged. */
   async run(): Promise<void> {
     const { cluster } = this.#world;
     const message = newInitProducerIdRequest({ transactionalId: null, transactionTimeoutMs: 1000 });
@@ -70,7 +70,7 @@ export class IdempotentProducer {
     let next = 0;
     let acknowledged = 0;
     while (!world.over) {
-      // The first batch of all goes alone: a broker takes any sequence from a producer that it does not know.
+      // Send the very first batch alone, because a broker accepts any sequence from an unknown producer.
       const most = acknowledged === 0 ? 1 : between(this.#random, 1, MAX_IN_FLIGHT);
       while (!world.draining && pending.length < most) {
         const values = this.#values(next);
@@ -96,7 +96,7 @@ export class IdempotentProducer {
     });
   }
 
-  /** All on one connection, so that they arrive in order. */
+  /** Sends the batches on one connection, so that they arrive in order. */
   async #sendAll(
     partition: PartitionHistory,
     producerId: number,
@@ -138,7 +138,7 @@ export class IdempotentProducer {
     }
   }
 
-  /** Takes in what came of a series of batches. Returns how many from the front are acknowledged. */
+  /** Checks the results, and returns how many leading batches were acknowledged. */
   #judge(partition: PartitionHistory, batches: readonly PendingBatch[], sent: readonly Sent[]): number {
     let done = 0;
     for (const [i, outcome] of sent.entries()) {

@@ -1,5 +1,5 @@
-// An administrator who moves partitions from broker to broker while others work with them: those of topics, and those that coordinators keep their state
-// in, so that coordinators move too.
+// A simulated administrator that moves partition leadership between brokers. It includes the internal topics,
+// so coordinators move too.
 import {
   alterPartitionReassignmentsRequest,
   alterPartitionReassignmentsResponse,
@@ -40,7 +40,7 @@ export class LeaderMoves {
     this.#random = world.cluster.random.fork();
   }
 
-  /** Until the world drains. */
+  /** Moves leaders until the run starts draining. */
   async run(): Promise<void> {
     while (!this.#world.draining) {
       await this.#world.cluster.sleep(this.#random.integer(MAX_PAUSE_MS));

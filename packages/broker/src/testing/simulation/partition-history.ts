@@ -1,11 +1,11 @@
-// What is known of one partition: every record that was acknowledged or read, at its offset. What is known once stays so.
+// The model of one partition: every record that was acknowledged or read, by offset.
 //
-// A record's value names its producer and its number: `producer.number.filling`; each producer numbers its records of a partition 0, 1, 2 ...
+// Each value is `producer.number.padding`. Each producer numbers its records 0, 1, 2 ... per partition.
 //
-// Must stay true, and checked here:
-//   - an offset has one record for ever;
-//   - what was acknowledged is there, once, at the offset of its acknowledgement;
-//   - the records of a producer are there without gaps, in order, each once.
+// Checked invariants:
+// - The record at an offset never changes.
+// - An acknowledged record is stored once, at the acknowledged offset.
+// - Each producer's records are stored in order, without gaps or duplicates.
 import type { ReadRecord } from '../batches.ts';
 
 export class PartitionHistory {
@@ -13,7 +13,7 @@ export class PartitionHistory {
   readonly index: number;
   readonly #known = new Map<number, string>();
   #end = 0;
-  /** By producer: how many of its records are acknowledged. */
+  /** The number of acknowledged records, by producer. */
   readonly #acknowledged = new Map<string, number>();
 
   constructor(topic: string, index: number) {
@@ -25,7 +25,7 @@ export class PartitionHistory {
     return `${this.topic}/${this.index}`;
   }
 
-  /** The offset behind the last record that is known. */
+  /** The offset after the last known record. */
   get end(): number {
     return this.#end;
   }
@@ -34,7 +34,7 @@ export class PartitionHistory {
     return [...this.#acknowledged.values()].reduce((sum, count) => sum + count, 0);
   }
 
-  /** The records of an acknowledged batch. Returns what is wrong with it. */
+  /** Records an acknowledged batch and returns any violations. */
   acknowledge(baseOffset: number, values: readonly string[]): string[] {
     const problems = values.flatMap((value, i) => this.#note(baseOffset + i, value, 'was acknowledged'));
     for (const value of values) {
@@ -44,12 +44,12 @@ export class PartitionHistory {
     return problems;
   }
 
-  /** Records as a consumer got them. Returns what is wrong with them. */
+  /** Records consumed records and returns any violations. */
   read(records: readonly ReadRecord[]): string[] {
     return records.flatMap(({ offset, value }) => this.#note(offset, value, 'was read'));
   }
 
-  /** The whole partition, when all is over. Returns what is wrong with it. */
+  /** Checks the final contents of the partition and returns any violations. */
   finish(records: readonly ReadRecord[]): string[] {
     const problems = this.read(records);
     const offsets = new Set(records.map(({ offset }) => offset));

@@ -1,5 +1,5 @@
-// An administrator who changes how everyone else is served: quotas that hold connections back, refuse new ones or are lifted, and codecs that topics
-// keep their batches in. None of it may lose, repeat or reorder a record, and in the end nothing holds anyone back.
+// A simulated administrator that keeps changing quotas and topic compression. The changes must not lose,
+// duplicate or reorder records. All quotas are removed at the end.
 import {
   alterClientQuotasRequest,
   alterClientQuotasResponse,
@@ -31,7 +31,10 @@ interface Quota {
   readonly highest: number;
 }
 
-/** Defaults, so that they concern everyone; low enough to be met, high enough for the run to go on. */
+/**
+ * Default quotas, so that they apply to all clients. They are low enough to be hit and high enough to allow
+ * progress.
+ */
 const QUOTAS: readonly Quota[] = [
   { type: 'client-id', key: 'producer_byte_rate', lowest: 500, highest: 20_000 },
   { type: 'user', key: 'producer_byte_rate', lowest: 500, highest: 20_000 },

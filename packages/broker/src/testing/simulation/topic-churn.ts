@@ -1,5 +1,6 @@
-// An administrator who makes a topic, writes to it, reads it back, deletes it, and begins again under the same name. What was made stays,
-// what was deleted stays away, and a topic never shows records of its namesake.
+// A simulated administrator that repeatedly creates a topic, writes to it, reads it back and deletes it. It
+// checks that a created topic exists, a deleted topic does not, and a recreated topic has no records from its
+// predecessor.
 import { ErrorCode } from '@moldau/protocol';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { batchOf } from '../batches.ts';
@@ -34,11 +35,11 @@ export class TopicChurn {
     }
   }
 
-  /** The id of the topic, once it is there. */
+  /** Creates the topic and returns its ID. */
   #create(): Promise<string | undefined> {
     return this.#until(async () => {
       const made = await this.#connections.use(0, (client) => createTopic(client, TOPIC, PARTITIONS));
-      // A try before may have made it without our hearing of it.
+      // An earlier attempt may have succeeded without a response.
       if (made.errorCode !== ErrorCode.NONE && made.errorCode !== ErrorCode.TOPIC_ALREADY_EXISTS) {
         mayRetry(this.#world, 'CreateTopics', made.errorCode);
         return undefined;
@@ -52,7 +53,7 @@ export class TopicChurn {
     });
   }
 
-  /** One record that names the topic's id; it may be there any number of times. */
+  /** Writes a record that contains the topic ID. Retries may duplicate it. */
   async #write(id: string): Promise<void> {
     const partition = this.#random.integer(PARTITIONS);
     await this.#until(async () => {
@@ -80,7 +81,7 @@ export class TopicChurn {
       const partition = this.#random.integer(PARTITIONS);
       const leader = await this.#connections.leader(TOPIC, partition);
       const records = await this.#connections.use(leader, async (client) => {
-        // The leader may still know the namesake, in a cluster whose brokers learn of changes one after the other.
+        // In a cluster, the leader's metadata may still have the previous topic.
         const known = idText((await describeTopic(client, TOPIC)).topicId) === id;
         return known ? readAll(client, TOPIC, partition) : undefined;
       });

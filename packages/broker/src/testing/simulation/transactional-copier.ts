@@ -1,11 +1,12 @@
-// A process that copies source partitions exactly once, as Kafka's clients do it: it takes its transactional id over, finds how far the source is done,
-// and then in each transaction writes some records and commits how far it has come with them. It aborts now and then, pauses, dies in the middle, and
-// its successor begins while it still lives (a zombie). Some speak the protocol of clients before KIP-890 (they add partitions to their transactions
-// themselves), some the newer one (the broker adds them, and each end raises the epoch).
+// A simulated exactly-once copier that behaves like a Kafka client. Each transaction writes some records and
+// commits the source offsets.
 //
-//   InitProducerId --> OffsetFetch (stable) --> transaction --> transaction ... --> fenced, dead, or all is copied
+//   InitProducerId --> OffsetFetch (stable) --> transaction --> transaction ... --> fenced, crashed or
+//   finished
 //
-// What it makes of an answer is only what a client may make of it; whether that is right is judged from what can be read (copy-history.ts).
+// It sometimes aborts, stalls or crashes mid-transaction, and may keep running as a zombie after its
+// successor has started. It uses either the protocol before KIP-890 or transaction version 2. copy-history.ts
+// verifies the results.
 import { ErrorCode, errorName } from '@moldau/protocol';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import { Unanswered, type BrokerConnections } from './broker-connections.ts';
@@ -13,20 +14,19 @@ import { AUDIT, copyOf, valueOf, type CopyHistory, type Position } from './copy-
 import { CopierCalls, type Flavour, type Producer } from './copier-calls.ts';
 import { between, violated, type SimulatedRun } from './world.ts';
 
-/** How a transaction, or a request of one, ended: `fenced` ends the copier. */
+/** The result of a transaction or of one of its requests. `fenced` stops the copier. */
 type Step = 'done' | 'fenced' | 'failed';
 
-/** Errors of a producer that another one, or the coordinator, has fenced. */
+/** The errors which mean that another producer or the coordinator has fenced this producer. */
 const FENCED: ReadonlySet<number> = new Set([
   ErrorCode.PRODUCER_FENCED,
   ErrorCode.INVALID_PRODUCER_EPOCH,
   ErrorCode.INVALID_PRODUCER_ID_MAPPING,
-  // The coordinator has ended the transaction: it took too long.
+  // The coordinator aborted the transaction after its timeout.
   ErrorCode.INVALID_TXN_STATE,
   ErrorCode.TRANSACTION_ABORTABLE,
 ]);
 
-/** Errors after which the same request is sent again. */
 const RETRIABLE: ReadonlySet<number> = new Set([
   ErrorCode.NOT_LEADER_OR_FOLLOWER,
   ErrorCode.LEADER_NOT_AVAILABLE,
@@ -44,19 +44,19 @@ const RETRIABLE: ReadonlySet<number> = new Set([
 const MAX_RECORDS = 4;
 const MAX_DRAINING_RECORDS = 12;
 const MAX_PAUSE_MS = 40;
-/** A pause in which a successor may begin, and a transaction run out of time. */
+/** Long enough for a successor to start or a transaction to time out. */
 const MAX_STALL_MS = 1500;
-/** How often a request of a transaction is sent before the copier gives up and begins anew. */
+/** The attempts per request within a transaction, before the copier stops. */
 const MAX_TRIES = 8;
 
 export interface CopierOptions {
   readonly name: string;
   readonly transactionalId: string;
   readonly sources: readonly number[];
-  /** Records in each source partition. */
+  /** The number of records in each source partition. */
   readonly records: number;
   readonly flavour: Flavour;
-  /** Called when the end of a transaction is being sent. */
+  /** Called just before EndTxn is sent. */
   readonly onEnd: () => void;
 }
 
@@ -66,13 +66,13 @@ export class TransactionalCopier {
   readonly #options: CopierOptions;
   readonly #calls: CopierCalls;
   readonly #random: SeededRandom;
-  /** By source: the next record to copy. */
+  /** The next record to copy, by source. */
   readonly #positions = new Map<number, number>();
-  /** By target partition: the next sequence. */
+  /** The next sequence number, by output partition. */
   readonly #sequences = new Map<string, number>();
   #producer: Producer | undefined;
   #prepared: Promise<Step> | undefined;
-  /** It is to stop, in the middle of whatever it does. */
+  /** Set to simulate a crash. The copier stops wherever it is. */
   dying = false;
 
   constructor(
@@ -92,10 +92,10 @@ export class TransactionalCopier {
     return this.#options.name;
   }
 
-  /** Takes its transactional id over, before there is anything to do: it waits for another to die. */
+  /** Calls InitProducerId early, for a standby that waits for another copier to crash. */
   prepare(): void {
     this.#prepared ??= this.#initialize().then(async (step) => {
-      // It is connected to the group's coordinator when its hour comes.
+      // Connect to the group coordinator in advance.
       await this.#until('OffsetFetch', 1, async () => {
         await this.#calls.stableOffset(this.#options.sources[0] ?? 0);
         return ErrorCode.NONE;
@@ -104,7 +104,7 @@ export class TransactionalCopier {
     });
   }
 
-  /** Copies until it is fenced, dies, or all is copied: true. */
+  /** Copies until it is fenced, crashes or finishes. Resolves to true if it finished. */
   async run(): Promise<boolean> {
     this.prepare();
     if ((await this.#prepared) !== 'done') return false;
@@ -147,7 +147,7 @@ export class TransactionalCopier {
     return 'done';
   }
 
-  /** Some of the next records of some of its sources. */
+  /** Picks the records for the next transaction. */
   #choose(): Position[] {
     const left = this.#options.sources.filter((source) => this.#next(source) < this.#options.records);
     const most = this.#world.draining ? MAX_DRAINING_RECORDS : MAX_RECORDS;
@@ -163,7 +163,7 @@ export class TransactionalCopier {
     const attempt = this.#history.begin(this.name, positions);
     const step = await this.#fill(positions, attempt);
     if (step !== 'done') {
-      // Whoever takes the id over ends the transaction, or the coordinator when its time is over.
+      // The next InitProducerId or the transaction timeout will abort the transaction.
       for (const problem of this.#history.aborted(attempt)) violated(this.#world, problem);
       if (step === 'fenced') this.#history.fencedAttempts += 1;
       return step;
@@ -172,7 +172,7 @@ export class TransactionalCopier {
     return aborts ? this.#abort(attempt) : this.#commit(attempt, positions);
   }
 
-  /** The records and the offsets, in whichever order. */
+  /** Writes the records and commits the offsets, in random order. */
   async #fill(positions: readonly Position[], attempt: number): Promise<Step> {
     const batches = new Map<string, string[]>();
     for (const position of positions) {
@@ -244,7 +244,7 @@ export class TransactionalCopier {
       this.#options.onEnd();
       const { error, producer } = await this.#calls.endTransaction(before, committed);
       if (error !== ErrorCode.NONE) return error;
-      // Another epoch counts its sequences from 0.
+      // Sequences restart at 0 in a new epoch.
       if (producer.epoch !== before.epoch || producer.id !== before.id) this.#sequences.clear();
       this.#producer = producer;
       return error;
@@ -260,7 +260,7 @@ export class TransactionalCopier {
     return this.#positions.get(source) ?? 0;
   }
 
-  /** Sends a request until its answer tells what became of it. */
+  /** Retries a request until it succeeds, fails permanently or runs out of attempts. */
   async #until(what: string, tries: number, send: () => Promise<number>): Promise<Step> {
     for (let n = 0; n < tries || this.#world.draining; n++) {
       if (this.#ended) return 'failed';

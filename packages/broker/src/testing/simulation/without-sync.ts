@@ -1,6 +1,8 @@
-// A disk that calls records durable when they are only written: to show that a simulated run notices what is broken.
 import type { Disk, DiskFile } from '@moldau/runtime';
 
+/**
+ * Wraps a disk so that durable log writes skip the sync. Used to verify that simulations detect lost records.
+ */
 export function withoutSync(disk: Disk): Disk {
   return new Proxy(disk, {
     get(target, property) {

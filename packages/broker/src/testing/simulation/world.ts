@@ -1,4 +1,5 @@
-// What all actors of a simulated run share: the cluster, what is known of every partition and group, and what contradicts the promises.
+// The state that all actors of a simulation share: the cluster, the models of partitions and groups, and the
+// violations found.
 import { ErrorCode, errorName } from '@moldau/protocol';
 import type { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
 import type { SimulatedScheduler } from '@moldau/runtime/simulated/simulated-scheduler.ts';
@@ -6,56 +7,58 @@ import type { SimulatedClient } from '../simulated-client.ts';
 import type { GroupHistory } from './group-history.ts';
 import type { PartitionHistory } from './partition-history.ts';
 
-/** Brokers as actors reach them, however many processes they are. */
+/** The brokers of a simulation, in one process or several. */
 export interface SimulatedBrokers {
   readonly scheduler: SimulatedScheduler;
-  /** What the test itself draws from. */
+  /** The random source for the test itself. */
   readonly random: SeededRandom;
-  /** Somebody answers. */
+  /** True if at least one broker is serving. */
   readonly alive: boolean;
-  /** Brokers learn of changes one after the other: a topic that was just made is not known to all. */
+  /** True if brokers receive metadata changes with a delay, so a new topic may be unknown to some. */
   readonly lagging: boolean;
-  /** In which the broker of this number is; '' where all are at one place. */
+  /** Returns the rack of the broker with this index, or an empty string if there are no racks. */
   rackOf(broker: number): string;
-  /** A connection to the broker of this number, counted from 0. */
+  /** Connects to the broker with this zero-based index. */
   connect(broker?: number, host?: string): Promise<SimulatedClient>;
-  /** The number of the broker with this id. */
+  /** Returns the index of the broker with this ID. */
   indexOf(brokerId: number): number;
-  /** Lets simulated time pass. */
+  /** Waits for simulated time to pass. */
   sleep(ms: number): Promise<void>;
 }
 
-/** What any simulated run has. */
+/** The state common to all simulations. */
 export interface SimulatedRun {
   readonly cluster: SimulatedBrokers;
-  /** Faults are over; whoever makes work brings it to its end. */
+  /** Set once faults have ended. Actors then finish their work. */
   draining: boolean;
-  /** Everyone ends. */
+  /** Set when all actors must stop. */
   over: boolean;
   readonly violations: string[];
-  /** Ends the run: nothing good can come any more. */
+  /** Ends the run early. */
   readonly abandon: () => void;
 }
 
 export interface World extends SimulatedRun {
-  /** By `topic/partition`. */
+  /** Keyed by `topic/partition`. */
   readonly partitions: ReadonlyMap<string, PartitionHistory>;
   readonly group: GroupHistory;
 }
 
-/** A run with this many violations has shown enough. */
+/** A run is abandoned after this many violations. */
 const MAX_VIOLATIONS = 20;
 
-/** Notes what contradicts a promise. */
+/** Records a violated guarantee. */
 export function violated(world: SimulatedRun, what: string): void {
   world.violations.push(`${world.cluster.scheduler.clock.monotonic().toFixed(2)} ms: ${what}`);
   if (world.violations.length >= MAX_VIOLATIONS) world.abandon();
 }
 
-/** Simulated time that a whole run may take, in ms. */
+/** The limit on a run's simulated time. */
 const RUN_LIMIT_MS = 1_000_000;
 
-/** Runs `everything` in the simulated world, or until it is `abandoned`. What breaks the run off is noted too. */
+/**
+ * Runs `body` in the simulation until it finishes or is abandoned. An exception is recorded as a violation.
+ */
 export async function drive(
   world: SimulatedRun,
   everything: () => Promise<void>,
@@ -64,12 +67,12 @@ export async function drive(
   try {
     await world.cluster.scheduler.run(Promise.race([everything(), abandoned]), { limitMs: RUN_LIMIT_MS });
   } catch (error) {
-    // A defect of the broker or of the simulation: something threw, or hangs.
+    // An exception or a hang, caused by a bug in the broker or in the simulation.
     violated(world, `the run broke off: ${(error as Error).stack ?? String(error)}`);
   }
 }
 
-/** Errors after which a client tries again, in Kafka's clients and here. */
+/** The errors that Kafka clients retry. */
 const PASSING: ReadonlySet<number> = new Set([
   ErrorCode.NOT_LEADER_OR_FOLLOWER,
   ErrorCode.LEADER_NOT_AVAILABLE,
@@ -82,13 +85,13 @@ const PASSING: ReadonlySet<number> = new Set([
   ErrorCode.UNKNOWN_LEADER_EPOCH,
 ]);
 
-/** Further ones where brokers learn of things one after the other. */
+/** Further errors that are retriable while metadata is propagating. */
 const LAGGING: ReadonlySet<number> = new Set([
   ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
   ErrorCode.OFFSET_NOT_AVAILABLE,
 ]);
 
-/** Whether to try again; an error that is not `passing` nor among `expected` contradicts a promise and is noted. */
+/** Returns true if the error is retriable. Records a violation if it is neither retriable nor `expected`. */
 export function mayRetry(
   world: SimulatedRun,
   what: string,
@@ -102,7 +105,7 @@ export function mayRetry(
   return false;
 }
 
-/** A number from `from` to `to`, both included. */
+/** Returns a random integer from `from` to `to`, inclusive. */
 export function between(random: SeededRandom, from: number, to: number): number {
   return from + random.integer(to - from + 1);
 }

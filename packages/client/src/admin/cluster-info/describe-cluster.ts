@@ -1,4 +1,7 @@
-// DescribeCluster (KIP-700, Kafka 2.8; controllers KIP-919, Kafka 3.7; fenced brokers KIP-1073, Kafka 4.0): who is there. Before it, Metadata tells.
+// Describes the cluster and manages its feature levels.
+//
+// DescribeCluster requires Kafka 2.8 (KIP-700), 3.7 for controllers (KIP-919) and 4.0 for fenced brokers
+// (KIP-1073). Older brokers are described through Metadata.
 
 import {
   describeClusterRequest,
@@ -18,17 +21,20 @@ import { operationsOf, type AclOperation } from '../security/operations.ts';
 
 export interface ClusterDescription {
   readonly clusterId: string | null;
-  /** Broker id; -1: none at the moment. In KRaft any broker, which hands on to the controller. */
+  /**
+   * The broker ID of the controller, or -1 if there is none. In KRaft mode, this is an arbitrary broker that
+   * forwards requests to the controller.
+   */
   readonly controller: number;
   readonly brokers: readonly (BrokerInfo & { readonly fenced: boolean })[];
-  /** What the asking user may do with the cluster as a whole; undefined unless asked for. */
+  /** The operations that the caller may perform on the cluster. Undefined unless requested. */
   readonly authorizedOperations?: readonly AclOperation[] | undefined;
 }
 
 export interface DescribeClusterOptions extends CallOptions {
-  /** Brokers that are registered and not in service are told too. */
+  /** Includes fenced brokers (KIP-1073). Requires Kafka 4.0. Defaults to false. */
   readonly fenced?: boolean;
-  /** Asks what this user may do with the cluster (KIP-430); Kafka 2.8. */
+  /** Includes the authorized operations of the caller (KIP-430). Requires Kafka 2.8. Defaults to false. */
   readonly authorizedOperations?: boolean;
 }
 

@@ -1,4 +1,4 @@
-// Features of the cluster (KIP-584): what brokers can do (ApiVersions) and what is agreed on (UpdateFeatures changes it).
+// Feature levels (KIP-584). ApiVersions reports them and UpdateFeatures changes them.
 
 import {
   apiVersionsRequest,
@@ -17,19 +17,19 @@ import type { CallOptions } from '../core/call-options.ts';
 import type { AdminDoor } from '../core/door.ts';
 
 export interface Feature {
-  /** `metadata.version`, `group.version`, `transaction.version`, `share.version`, … */
+  /** For example `metadata.version`, `group.version`, `transaction.version` or `share.version`. */
   readonly name: string;
-  /** What the cluster agreed on; 0: it is off. */
+  /** The finalized level of the cluster. 0 means that the feature is disabled. */
   readonly level: number;
-  /** What the broker that was asked can do; undefined when it does not know the feature. */
+  /** The levels that the queried broker supports. Undefined if it does not know the feature. */
   readonly supported: { readonly min: number; readonly max: number } | undefined;
 }
 
 export interface FeatureUpdate {
   readonly name: string;
-  /** 0 switches the feature off. */
+  /** The new level. 0 disables the feature. */
   readonly level: number;
-  /** Default `upgrade`. `unsafe-downgrade` may lose metadata. */
+  /** The kind of change. Defaults to `upgrade`. An `unsafe-downgrade` may lose metadata. */
   readonly as?: 'upgrade' | 'safe-downgrade' | 'unsafe-downgrade';
 }
 
@@ -39,11 +39,11 @@ const updateApi = { request: updateFeaturesRequest, response: updateFeaturesResp
 const WITH_TYPES = 1;
 
 export interface DescribeFeaturesOptions extends CallOptions {
-  /** Which broker is asked what it supports. Default: any. */
+  /** The ID of the broker to query. Defaults to any broker. */
   readonly broker?: number;
 }
 
-/** By name. Brokers before Kafka 2.7 have none. */
+/** Returns the features sorted by name. Brokers before Kafka 2.7 report none. */
 export function describeFeatures(
   door: AdminDoor,
   options: DescribeFeaturesOptions = {},
@@ -74,7 +74,6 @@ export function describeFeatures(
   );
 }
 
-/** All or none of the updates. @throws KafkaError INVALID_UPDATE_VERSION, FEATURE_UPDATE_FAILED, CLUSTER_AUTHORIZATION_FAILED */
 export function updateFeatures(
   door: AdminDoor,
   updates: readonly FeatureUpdate[],

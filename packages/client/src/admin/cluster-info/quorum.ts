@@ -1,4 +1,5 @@
-// The quorum of controllers: DescribeQuorum (KIP-836), AddRaftVoter and RemoveRaftVoter (KIP-853, Kafka 3.9), and UnregisterBroker (KIP-631).
+// Manages the KRaft quorum and node registrations: DescribeQuorum (KIP-836), AddRaftVoter and RemoveRaftVoter
+// (KIP-853, Kafka 3.9), and UnregisterBroker (KIP-631).
 
 import { ErrorCode, isZeroUuid, uuidToString } from '@moldau/protocol';
 import {
@@ -34,10 +35,10 @@ import type { AdminDoor } from '../core/door.ts';
 
 export interface QuorumReplica {
   readonly id: number;
-  /** Where it keeps the metadata; undefined before Kafka 3.9. */
+  /** The ID of the metadata log directory of the replica. Undefined before Kafka 3.9. */
   readonly directoryId: string | undefined;
   readonly logEndOffset: number;
-  /** ms since 1970; undefined where it is not known. */
+  /** The time of the last fetch, in milliseconds since the Unix epoch. Undefined if it is unknown. */
   readonly lastFetch: number | undefined;
   readonly lastCaughtUp: number | undefined;
 }
@@ -48,7 +49,7 @@ export interface QuorumDescription {
   readonly highWatermark: number;
   readonly voters: readonly QuorumReplica[];
   readonly observers: readonly QuorumReplica[];
-  /** Where the voters listen for each other; empty before Kafka 3.9. */
+  /** The controller endpoints of the voters. Empty before Kafka 3.9. */
   readonly nodes: readonly QuorumNode[];
 }
 
@@ -58,7 +59,7 @@ export interface QuorumNode {
 }
 
 export interface VoterListener {
-  /** As in `controller.listener.names`. */
+  /** The listener name, as in `controller.listener.names`. */
   readonly name: string;
   readonly host: string;
   readonly port: number;
@@ -66,28 +67,38 @@ export interface VoterListener {
 
 export interface Voter {
   readonly id: number;
-  /** As `directoryId` of `describe`. */
+  /** The `directoryId` that `describe` reports for the controller. */
   readonly directoryId: string;
 }
 
 export interface VoterOptions extends CallOptions {
-  /** Refuses (INCONSISTENT_CLUSTER_ID) in any other cluster. */
+  /** If set, the request fails with INCONSISTENT_CLUSTER_ID on any other cluster. */
   readonly clusterId?: string;
 }
 
 export interface QuorumAdmin {
-  /** @throws KafkaError UNSUPPORTED_BY_BROKER (no KRaft), CLUSTER_AUTHORIZATION_FAILED */
+  /**
+   * Describes the leader, voters and observers of the metadata quorum (KIP-836).
+   *
+   * @throws KafkaError UNSUPPORTED_BY_BROKER (the cluster does not use KRaft) or CLUSTER_AUTHORIZATION_FAILED
+   */
   describe(options?: CallOptions): Promise<QuorumDescription>;
   /**
-   * Makes a controller that watches the quorum (an observer of `describe`) a voter. Returns once it is one.
-   * @throws KafkaError DUPLICATE_VOTER, REQUEST_TIMED_OUT (the controller is not there, or not caught up), UNSUPPORTED_VERSION (the quorum is fixed:
-   *   `kraft.version` is 0), INVALID_REQUEST (a listener is missing), CLUSTER_AUTHORIZATION_FAILED
+   * Promotes an observer controller to a voter, and resolves once it is one (KIP-853). Requires Kafka 3.9.
+   *
+   * @throws KafkaError DUPLICATE_VOTER, REQUEST_TIMED_OUT (the controller is unreachable or not caught up),
+   *   UNSUPPORTED_VERSION (the quorum is static because `kraft.version` is 0), INVALID_REQUEST (a listener is
+   *   missing) or CLUSTER_AUTHORIZATION_FAILED
    */
   addVoter(
     voter: Voter & { readonly listeners: readonly VoterListener[] },
     options?: VoterOptions,
   ): Promise<void>;
-  /** Takes a voter out of the quorum. @throws KafkaError VOTER_NOT_FOUND, UNSUPPORTED_VERSION, CLUSTER_AUTHORIZATION_FAILED */
+  /**
+   * Removes a voter from the quorum (KIP-853). Requires Kafka 3.9.
+   *
+   * @throws KafkaError VOTER_NOT_FOUND, UNSUPPORTED_VERSION or CLUSTER_AUTHORIZATION_FAILED
+   */
   removeVoter(voter: Voter, options?: VoterOptions): Promise<void>;
 }
 
@@ -139,7 +150,11 @@ export function quorumAdmin(door: AdminDoor): QuorumAdmin {
   };
 }
 
-/** Forgets a broker that will not come back. @throws KafkaError BROKER_ID_NOT_REGISTERED, CLUSTER_AUTHORIZATION_FAILED */
+/**
+ * Removes the registration of a broker.
+ *
+ * @throws KafkaError BROKER_ID_NOT_REGISTERED or CLUSTER_AUTHORIZATION_FAILED
+ */
 export function unregisterBroker(door: AdminDoor, id: number, options: CallOptions = {}): Promise<void> {
   return askOne<void>(
     door,

@@ -1,7 +1,9 @@
-// Changing settings: IncrementalAlterConfigs (KIP-339, Kafka 2.3). A broker before that has only AlterConfigs, which replaces all settings of a
-// resource at once: there the settings are read first and sent back with the change.
+// Changes configs with IncrementalAlterConfigs (KIP-339, Kafka 2.3). Older brokers support only AlterConfigs,
+// which replaces all configs of a resource. For those, we read the current configs and send them back with
+// the changes applied.
 //
-// Must stay true: whatever is not named keeps its value. (On such an old broker, not against somebody who changes the same resource at that moment.)
+// Invariants: configs that the change does not name keep their values. On older brokers, a concurrent change
+// to the same resource can be lost.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -25,19 +27,19 @@ import type { ConfigText } from '../topics/create-topics.ts';
 import { describeConfigs } from './describe-configs.ts';
 import { resourceTarget, resourceText, resourceTypeNumber, type ConfigResource } from './resource.ts';
 
-/** What is to change; all of a resource or nothing of it. */
+/** The changes to one resource. They are applied atomically. */
 export interface ConfigChange extends ConfigResource {
   readonly set?: Readonly<Record<string, ConfigText>>;
-  /** Back to the default. */
+  /** Configs to reset to their defaults. */
   readonly remove?: readonly string[];
-  /** Added to a list, such as `cleanup.policy`. */
+  /** Values to add to list configs such as `cleanup.policy`. */
   readonly append?: Readonly<Record<string, ConfigText>>;
-  /** Taken out of a list. */
+  /** Values to remove from list configs. */
   readonly subtract?: Readonly<Record<string, ConfigText>>;
 }
 
 export interface AlterConfigsOptions extends CallOptions {
-  /** Only checks whether it could be done. */
+  /** Validates the changes without applying them. Defaults to false. */
   readonly validateOnly?: boolean;
 }
 
@@ -49,7 +51,6 @@ const SUBTRACT = 3;
 const incrementalApi = { request: incrementalAlterConfigsRequest, response: incrementalAlterConfigsResponse };
 const wholeApi = { request: alterConfigsRequest, response: alterConfigsResponse };
 
-/** Errors of a resource: INVALID_CONFIG, INVALID_REQUEST, UNKNOWN_TOPIC_OR_PARTITION, POLICY_VIOLATION, TOPIC_ and CLUSTER_AUTHORIZATION_FAILED. */
 export function alterConfigs(
   door: AdminDoor,
 ): OneOrMany<ConfigChange, void, AlterConfigsOptions, ConfigResource> {
@@ -88,7 +89,7 @@ interface Answer {
   readonly resourceName: string;
 }
 
-/** @throws KafkaError INVALID_ARGUMENT when nothing or the same setting twice is to change */
+/** @throws KafkaError INVALID_ARGUMENT if the change is empty or names a config twice */
 function operations(change: ConfigChange): AlterableConfig[] {
   const of = (
     values: Readonly<Record<string, ConfigText>> | undefined,
@@ -157,7 +158,10 @@ async function sendWhole(
   return (await door.ask(target, wholeApi, message, request)).message.responses;
 }
 
-/** A secret is not told, so it could not be given back: what is set as a whole would lose it. @throws KafkaError UNSUPPORTED_BY_BROKER */
+/**
+ * Throws UNSUPPORTED_BY_BROKER if the resource has sensitive configs. The broker hides their values, so
+ * replacing all configs would erase them.
+ */
 function refuseSecrets(
   change: { readonly type: string; readonly name: string },
   own: readonly { readonly name: string; readonly sensitive: boolean }[],
@@ -172,8 +176,10 @@ function refuseSecrets(
 }
 
 /**
- * One change, as a broker would do it.
- * @param inherited what holds while the resource has no value of its own: a list begins with that
+ * Applies one operation as a broker would.
+ *
+ * @param inherited the effective value if the resource does not override the config. List operations start
+ *   from it.
  */
 export function apply(
   values: Map<string, string | null>,

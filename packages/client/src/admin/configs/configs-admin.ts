@@ -1,4 +1,4 @@
-// Everything about settings in one object.
+// The `admin.configs` API.
 
 import type { CallOptions } from '../core/call-options.ts';
 import type { AdminDoor } from '../core/door.ts';
@@ -9,11 +9,28 @@ import { listConfigResources } from './list-config-resources.ts';
 import type { ConfigResource, ConfigResourceType } from './resource.ts';
 
 export interface ConfigsAdmin {
-  /** Settings by name, of topics, brokers (and their loggers), groups and client metrics subscriptions. */
+  /**
+   * Returns the configs of topics, brokers, broker loggers, groups and client metrics subscriptions, keyed by
+   * name.
+   *
+   * Per-resource errors: UNKNOWN_TOPIC_OR_PARTITION, INVALID_REQUEST, TOPIC_AUTHORIZATION_FAILED,
+   * CLUSTER_AUTHORIZATION_FAILED.
+   */
   readonly describe: OneOrMany<ConfigResource, ReadonlyMap<string, ConfigEntry>, DescribeConfigsOptions>;
-  /** Sets and removes settings, adds to lists and takes from them; what is not named stays. */
+  /**
+   * Sets or resets configs, and adds to or removes from list configs (KIP-339). Other configs keep their
+   * values.
+   *
+   * Per-resource errors: INVALID_CONFIG, INVALID_REQUEST, UNKNOWN_TOPIC_OR_PARTITION, POLICY_VIOLATION,
+   * TOPIC_AUTHORIZATION_FAILED, CLUSTER_AUTHORIZATION_FAILED.
+   */
   readonly alter: OneOrMany<ConfigChange, void, AlterConfigsOptions, ConfigResource>;
-  /** What has settings of its own (KIP-1142). */
+  /**
+   * Lists the resources that have configs (KIP-1142). `types` defaults to all types. Requires Kafka 4.1, or
+   * 3.7 for only `client-metrics`.
+   *
+   * @throws KafkaError CLUSTER_AUTHORIZATION_FAILED or UNSUPPORTED_BY_BROKER
+   */
   listResources(
     options?: CallOptions & { readonly types?: readonly ConfigResourceType[] },
   ): Promise<readonly ConfigResource[]>;

@@ -1,4 +1,5 @@
-// DescribeConfigs: the settings of topics, brokers, groups and others, with where each value comes from (KIP-226, KIP-569).
+// Config resources and DescribeConfigs, which returns each config with the source of its value (KIP-226,
+// KIP-569).
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -13,9 +14,9 @@ import type { AdminDoor } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 import { resourceTarget, resourceText, resourceTypeNumber, type ConfigResource } from './resource.ts';
 
-/** Where a value comes from, nearest first in a list of synonyms. */
+/** The level at which a config value is set. */
 export type ConfigSource = (typeof SOURCES)[number];
-/** By Kafka's number. */
+/** Indexed by the protocol value. */
 const SOURCES = [
   'unknown',
   'topic',
@@ -44,27 +45,29 @@ const CONFIG_TYPES = [
 
 export interface ConfigEntry {
   readonly name: string;
-  /** null: not set, or hidden because it is sensitive. */
+  /** Null if the config is unset or sensitive. */
   readonly value: string | null;
   readonly source: ConfigSource;
-  /** Nobody set it: the value is Kafka's own default. */
+  /** Whether the value is Kafka's built-in default. */
   readonly isDefault: boolean;
   readonly sensitive: boolean;
   readonly readOnly: boolean;
-  /** `unknown` before Kafka 2.6. */
+  /** The data type. `unknown` before Kafka 2.6. */
   readonly type: ConfigType;
-  /** With `synonyms: true`: every place that sets it, the one that counts first. */
+  /**
+   * Every level that sets this config, in order of precedence. Empty unless requested with `synonyms: true`.
+   */
   readonly synonyms: readonly {
     readonly name: string;
     readonly value: string | null;
     readonly source: ConfigSource;
   }[];
-  /** With `documentation: true`, from Kafka 2.6 on. */
+  /** The description of the config, if requested with `documentation: true`. Requires Kafka 2.6. */
   readonly documentation: string | undefined;
 }
 
 export interface DescribeConfigsOptions extends CallOptions {
-  /** Only these settings. Default: all. */
+  /** The configs to return. Defaults to all. */
   readonly names?: readonly string[];
   readonly synonyms?: boolean;
   readonly documentation?: boolean;
@@ -74,7 +77,6 @@ const api = { request: describeConfigsRequest, response: describeConfigsResponse
 /** The first version with types and documentation (KIP-569, Kafka 2.6). */
 const DOCUMENTED = 3;
 
-/** By the name of the setting. Errors of a resource: UNKNOWN_TOPIC_OR_PARTITION, INVALID_REQUEST, TOPIC_AUTHORIZATION_FAILED, CLUSTER_AUTHORIZATION_FAILED. */
 export function describeConfigs(
   door: AdminDoor,
 ): OneOrMany<ConfigResource, ReadonlyMap<string, ConfigEntry>, DescribeConfigsOptions> {

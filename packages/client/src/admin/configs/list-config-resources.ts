@@ -1,4 +1,4 @@
-// ListConfigResources (KIP-1142, Kafka 4.1): what has settings of its own. Brokers from 3.7 on know it as ListClientMetricsResources (KIP-714).
+// ListConfigResources (KIP-1142, Kafka 4.1). Kafka 3.7 introduced it as ListClientMetricsResources (KIP-714).
 
 import {
   listConfigResourcesRequest,
@@ -17,13 +17,12 @@ import {
 
 const api = { request: listConfigResourcesRequest, response: listConfigResourcesResponse };
 
-/** All resources of these types that have settings; of all types when none is named. @throws KafkaError CLUSTER_AUTHORIZATION_FAILED, … */
 export async function listConfigResources(
   door: AdminDoor,
   options: CallOptions & { readonly types?: readonly ConfigResourceType[] } = {},
 ): Promise<readonly ConfigResource[]> {
   const types = [...new Set(options.types)];
-  // Version 0 is about client metrics alone.
+  // Version 0 lists only client metrics subscriptions.
   const minVersion = types.length === 1 && types[0] === 'client-metrics' ? 0 : 1;
   return askOne(
     door,

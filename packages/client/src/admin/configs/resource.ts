@@ -1,9 +1,9 @@
-// What has settings, and where requests about it go.
+// Config resources and their routing.
 
 import type { Target } from '../../cluster/cluster.ts';
 import { clientError } from '../../errors/kafka-error.ts';
 
-/** Kafka's numbers of resource types. */
+/** The protocol value of each resource type. */
 const TYPES = {
   topic: 2,
   broker: 4,
@@ -14,10 +14,13 @@ const TYPES = {
 
 export type ConfigResourceType = keyof typeof TYPES;
 
-/** Something with settings. `broker` with the name '' stands for the default of all brokers; `broker-logger` is a broker's log levels. */
+/**
+ * A resource that has configs. A `broker` with an empty name is the cluster-wide default. A `broker-logger`
+ * holds the log levels of a broker.
+ */
 export interface ConfigResource {
   readonly type: ConfigResourceType;
-  /** A topic's or group's name, or a broker's id as text. */
+  /** The name of the resource. For a broker, this is its ID as a string. */
   readonly name: string;
 }
 
@@ -39,7 +42,12 @@ export function resourceTypeOf(number: number): ConfigResourceType | undefined {
   return RESOURCE_TYPES.find((type) => TYPES[type] === number);
 }
 
-/** A broker answers for itself (its file and its loggers); any broker for the rest. @throws KafkaError INVALID_ARGUMENT */
+/**
+ * Routes a request for the configs or loggers of a specific broker to that broker, and all others to any
+ * broker.
+ *
+ * @throws KafkaError INVALID_ARGUMENT
+ */
 export function resourceTarget({ type, name }: ConfigResource): Target {
   if (type !== 'broker' && type !== 'broker-logger') return 'any';
   if (type === 'broker' && name === '') return 'any';

@@ -1,13 +1,17 @@
-// Checks of what callers pass, before anything is sent.
+// Validates the arguments of admin calls before any request is sent.
 
 import { uuidFromString } from '@moldau/protocol';
 import { clientError } from '../../errors/kafka-error.ts';
 import type { AnyTopic } from '../../topic.ts';
 
-/** A topic by name or as the object that producers and consumers use. */
+/** A topic name, or the topic object that producers and consumers use. */
 export type TopicName = string | AnyTopic;
 
-/** The name. @throws KafkaError INVALID_ARGUMENT when there is none */
+/**
+ * Returns the name of the topic.
+ *
+ * @throws KafkaError INVALID_ARGUMENT if the name is missing or empty
+ */
 export function topicName(topic: TopicName): string {
   return nonEmpty(typeof topic === 'string' ? topic : topic?.name, 'a topic name');
 }
@@ -22,7 +26,7 @@ export function integerFrom(value: unknown, low: number, what: string): number {
   throw clientError('INVALID_ARGUMENT', `${what} is an integer from ${low} on, not ${String(value)}`);
 }
 
-/** @throws KafkaError INVALID_ARGUMENT when it is not the text of a Kafka UUID */
+/** @throws KafkaError INVALID_ARGUMENT if the text is not a Kafka UUID */
 export function uuidOf(text: string, what: string): Uint8Array {
   try {
     return uuidFromString(text);
@@ -42,7 +46,7 @@ export function oneOf<T extends string>(value: string, allowed: readonly T[], wh
   );
 }
 
-/** The values of one key after the other, keys in the order of their first appearance. */
+/** Groups items by key. Keys are in order of first appearance. */
 export function groupBy<Key, Item>(items: Iterable<Item>, keyOf: (item: Item) => Key): Map<Key, Item[]> {
   const groups = new Map<Key, Item[]>();
   for (const item of items) {
@@ -54,7 +58,7 @@ export function groupBy<Key, Item>(items: Iterable<Item>, keyOf: (item: Item) =>
   return groups;
 }
 
-/** A partition as text, to look it up by: `orders-3`. */
+/** Returns a map key for a partition, for example `orders-3`. */
 export function partitionKey(topic: string, partition: number): string {
   return `${topic}-${partition}`;
 }

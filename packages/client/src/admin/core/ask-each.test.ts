@@ -8,7 +8,10 @@ import { askEach, type Job, type Outcome } from './ask-each.ts';
 import { AdminDoor } from './door.ts';
 import { ItemErrors, oneOrMany, Results } from './results.ts';
 
-/** A cluster of which only time, chance and refreshes are asked; waiting takes no real time. */
+/**
+ * Creates a fake cluster with only a clock, a random source and metadata refreshes. Timers fire without real
+ * delay.
+ */
 function world(): { door: AdminDoor; refreshes: string[]; now: () => number; close: () => void } {
   let now = 0;
   const refreshes: string[] = [];
@@ -39,7 +42,10 @@ function world(): { door: AdminDoor; refreshes: string[]; now: () => number; clo
   return { door: new AdminDoor(cluster), refreshes, now: () => now, close: () => closing.abort() };
 }
 
-/** Sends say what they were asked; `answers` has one list of outcomes a send. */
+/**
+ * Creates an operation that records each request in `requests`. `responses` holds the outcomes of each
+ * request.
+ */
 function job(
   items: readonly string[],
   asked: string[],

@@ -1,11 +1,15 @@
-// One call about many items: as few requests as there are brokers to ask, and each item asked again until it has an answer that counts.
+// Executes an admin call on many items. It sends one request per broker and retries each item that fails with
+// a retriable error.
 //
-//   items ──route──> target of each ──group──> one request a target ──send──> outcome of each
-//     ^                                                                         │
-//     └────────── back-off, look again where it belongs <── it may succeed later┘
+//   items --route--> target per item --group--> one request per target --send--> outcome per item
+//     ^                                                                               |
+//     +------------- back off, refresh metadata <------ retriable error --------------+
 //
-// Must stay true: every item ends with one outcome; nothing is asked again after the call's time; a failure that concerns all items
-// (closed, aborted, a broker too old) ends the call at once.
+// Invariants:
+// - Every item ends with exactly one outcome.
+// - Nothing is retried after the timeout of the call.
+// - A failure that affects all items (client closed, call aborted, API unsupported) ends the call
+//   immediately.
 
 import { ErrorCode } from '@moldau/protocol';
 import type { RequestOptions, Target } from '../../cluster/cluster.ts';
@@ -16,38 +20,41 @@ import { Deadline, type CallOptions } from './call-options.ts';
 import type { AdminDoor } from './door.ts';
 import { Results, type ItemResult } from './results.ts';
 
-/** What a broker says about one item. */
+/** The result that a broker returns for one item. */
 export type Outcome<Value> = { readonly value: Value } | Refusal;
 
 export interface Refusal {
   readonly errorCode: number;
   readonly message?: string | null;
-  /** Ask again even though the code does not say so; `never`: not even though it does. */
+  /** Overrides the retry policy for this error code. `true` forces a retry and `never` prevents one. */
   readonly again?: boolean | 'never';
 }
 
-/** Where an item belongs, or why that is not known. */
+/** The target for an item, or the error that prevented routing it. */
 export type Route = { readonly target: Target } | Refusal;
 
 export interface Job<Item, Value> {
-  /** For errors: `deleting topics`. */
+  /** Describes the operation in error messages, for example `deleting topics`. */
   readonly what: string;
   readonly items: readonly Item[];
-  /** A route for each item, in order. Called again for those that are asked again. Default: any broker. */
+  /** Returns a route for each item, in order. Called again on each retry. Defaults to any broker. */
   readonly route?: (items: readonly Item[], options: RequestOptions) => Promise<readonly Route[]>;
-  /** Asks one target about some items; an outcome for each, in order. */
+  /** Sends one request to a target. Returns an outcome for each item, in order. */
   readonly send: (
     target: Target,
     items: readonly Item[],
     options: RequestOptions & { readonly timeout: number },
   ) => Promise<readonly Outcome<Value>[]>;
-  /** Something moved: told before the item is asked again. */
+  /** Called before an item is retried, so that the caller can invalidate a cached coordinator. */
   readonly moved?: (item: Item, errorCode: number) => void;
-  /** Where it happened, for its error. */
+  /** Returns the details to attach to the error of an item. */
   readonly place?: (item: Item) => Pick<KafkaErrorDetails, 'topic' | 'partition' | 'group' | 'hint'>;
 }
 
-/** Codes after which an admin call is worth repeating. UNKNOWN_TOPIC_OR_PARTITION is none: mostly there is no such topic. */
+/**
+ * The errors that an admin call retries. UNKNOWN_TOPIC_OR_PARTITION is excluded, because it usually means
+ * that the topic does not exist.
+ */
 const AGAIN: ReadonlySet<number> = new Set([
   ErrorCode.NOT_CONTROLLER,
   ErrorCode.STALE_CONTROLLER_EPOCH,
@@ -75,7 +82,11 @@ const METADATA_MOVED: ReadonlySet<number> = new Set([
   ErrorCode.UNKNOWN_LEADER_EPOCH,
 ]);
 
-/** @throws KafkaError when the call as a whole fails */
+/**
+ * Executes the operation and returns a result for each item.
+ *
+ * @throws KafkaError if the entire call fails
+ */
 export async function askEach<Item, Value>(
   door: AdminDoor,
   job: Job<Item, Value>,
@@ -98,7 +109,11 @@ export async function askEach<Item, Value>(
   return new Results(job.items.map((item, index) => resultOf(job, item, outcomes[index]!)));
 }
 
-/** The same about one thing that belongs to `target`. @throws KafkaError */
+/**
+ * Like `executeBatch`, but for a single request to `target`.
+ *
+ * @throws KafkaError
+ */
 export async function askOne<Value>(
   door: AdminDoor,
   what: string,
@@ -180,7 +195,7 @@ function notAsked(what: string): KafkaError {
   return clientError('TIMED_OUT', `${what}: there was no time to ask`, { retriable: true });
 }
 
-/** A failure to reach a broker: others may be reached, or the same later. */
+/** Whether the error is a temporary failure to reach a broker. */
 function isOfTheMoment(error: KafkaError): boolean {
   return error.retriable && error.code !== 'CLOSED' && error.code !== 'ABORTED';
 }
@@ -228,7 +243,10 @@ function resultOf<Item, Value>(
   };
 }
 
-/** Kafka's refusals show its own object of the request, which nobody can read: `Request Request(processor=1, …) needs DESCRIBE permission.` */
+/**
+ * Removes the dump of the internal request object from Kafka's authorization errors, as in `Request
+ * Request(processor=1, …) needs DESCRIBE permission.`
+ */
 function withoutInsides(message: string | null): string | null {
   return message?.replace(/^Request Request\(.*\) (?=needs |is not )/, 'The request ') ?? null;
 }

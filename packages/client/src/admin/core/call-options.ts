@@ -1,18 +1,18 @@
-// What every admin call takes, and its time.
+// The options and deadline that all admin calls share.
 
 import type { Clock } from '@moldau/runtime';
 
 export interface CallOptions {
-  /** Ends the call with ABORTED. What was sent may still be done by the cluster. */
+  /** Aborts the call with ABORTED. The cluster may still execute requests that were already sent. */
   readonly signal?: AbortSignal | undefined;
-  /** ms for the whole call with its retries. Default: DEFAULT_CALL_TIMEOUT. */
+  /** The timeout of the entire call, including retries, in milliseconds. Defaults to 60,000. */
   readonly timeout?: number;
 }
 
-/** ms: Java's `default.api.timeout.ms`. */
+/** In milliseconds. Matches `default.api.timeout.ms` of the Java client. */
 export const DEFAULT_CALL_TIMEOUT = 60_000;
 
-/** The time that one call has. */
+/** The deadline of one call. */
 export class Deadline {
   readonly #clock: Clock;
   readonly #end: number;
@@ -22,14 +22,17 @@ export class Deadline {
     this.#end = clock.monotonic() + (call.timeout ?? DEFAULT_CALL_TIMEOUT);
   }
 
-  /** ms; 0 when the time is over. */
+  /** The remaining milliseconds, or 0 after the deadline. */
   get left(): number {
-    // Whole ms: requests carry it as an integer.
+    // Round up, because requests carry the timeout as an integer.
     return Math.max(0, Math.ceil(this.#end - this.#clock.monotonic()));
   }
 }
 
-/** What each part of a call gets that asks several times: together they have the time of the one call. */
+/**
+ * Returns the options for the steps of a multi-step call. Their `timeout` is always the time that remains for
+ * the entire call.
+ */
 export function partsOf(clock: Clock, call: CallOptions): CallOptions {
   const deadline = new Deadline(clock, call);
   return {

@@ -1,22 +1,26 @@
-// What every part of the admin stands on: the cluster, one request, and what this client has just made.
+// The state that all admin APIs share: the cluster connection and the recently created topics.
 
 import type { ApiCodecs, BrokerAnswer, Cluster, RequestOptions, Target } from '../../cluster/cluster.ts';
 
-/** ms for which brokers that do not know a new topic yet are asked again instead of being believed. */
+/** For this many milliseconds after we create a topic, UNKNOWN_TOPIC_OR_PARTITION is retried. */
 const NEW_TOPIC_GRACE = 10_000;
-/** Most new topics remembered. */
+/** The maximum number of recently created topics to track. */
 const NEW_TOPICS_MAX = 1_000;
 
 export class AdminDoor {
   readonly cluster: Cluster;
-  /** Topics made through this admin, and when (monotonic ms). */
+  /** The monotonic creation time, in ms, of each topic that this admin client created. */
   readonly #made = new Map<string, number>();
 
   constructor(cluster: Cluster) {
     this.cluster = cluster;
   }
 
-  /** One request, one answer. @throws KafkaError */
+  /**
+   * Sends one request and returns its response.
+   *
+   * @throws KafkaError
+   */
   ask<Request, Response>(
     target: Target,
     api: ApiCodecs<Request, Response>,
@@ -36,7 +40,7 @@ export class AdminDoor {
     this.#made.delete(name);
   }
 
-  /** Whether a broker that does not know the topic may simply not have heard of it yet. */
+  /** Whether the topic was created so recently that its metadata may not have reached all brokers. */
   isNewTopic(name: string): boolean {
     const at = this.#made.get(name);
     return at !== undefined && this.cluster.clock.monotonic() - at < NEW_TOPIC_GRACE;

@@ -1,4 +1,5 @@
-// Asking all brokers, for what each knows for itself: groups, transactions, log directories.
+// Fan-out to all brokers, for data that each broker reports only for itself: groups, transactions and log
+// directories.
 
 import {
   metadataRequest,
@@ -11,7 +12,7 @@ import type { AdminDoor } from './door.ts';
 import type { RequestOptions } from '../../cluster/cluster.ts';
 import type { Results } from './results.ts';
 
-/** The brokers that are there now, by id. */
+/** Fetches the IDs of the current brokers. */
 export async function brokerIds(
   door: AdminDoor,
   what: string,
@@ -28,14 +29,17 @@ export async function brokerIds(
     },
     call,
   );
-  // A request goes by what the cluster knows: a broker that is new to it has to be learned first.
+  // Requests are routed by cached metadata, so refresh it if a broker is new.
   if (ids.some((id) => !door.cluster.image.brokers.has(id))) await door.cluster.refreshMetadata(what);
   return ids;
 }
 
 const metadataApi = { request: metadataRequest, response: metadataResponse };
 
-/** A result for each broker. A broker that cannot be reached within the call's time is an error of its own. */
+/**
+ * Sends a request to each broker. A broker that stays unreachable until the timeout gets its own error
+ * result.
+ */
 export async function askBrokers<Value>(
   door: AdminDoor,
   what: string,

@@ -1,4 +1,3 @@
-// What is loaded when it is called: once, at the first call, with all that was given and all that comes back.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 

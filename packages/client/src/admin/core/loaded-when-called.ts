@@ -1,12 +1,16 @@
-// Parts of the admin that are loaded when they are first called: it has some fifty APIs, each with its codec, and most programs use a few of them
-// or none.
+// Loads groups of admin APIs on first use. There are about fifty APIs, each with its own codec, and most
+// applications use few or none.
 //
-// Must stay true: whoever is called behind this returns a promise, so that nobody sees the difference; what is called in one turn, in order, is
-// called in that order.
+// Invariants:
+// - All wrapped methods return promises, so callers cannot observe the lazy loading.
+// - Calls are forwarded in the order in which they were made.
 
 type Call = (...args: unknown[]) => unknown;
 
-/** Methods of what `load` brings. `names`: all of them, which the type checks. */
+/**
+ * Returns an object that forwards each method to the result of `load`. The type checker ensures that `names`
+ * lists every method.
+ */
 export function loadedWhenCalled<Methods extends object>(
   names: Readonly<Record<keyof Methods, true>>,
   load: () => Promise<Methods>,

@@ -1,20 +1,24 @@
-// The answer to a call about several things, each of which may have failed on its own. One rule for the whole admin:
+// The results of admin calls. All admin methods follow the same convention:
 //
-//   one thing given      its value is returned, its error is thrown          await admin.topics.delete('a')
-//   several given        Results: a value or an error for each               const results = await admin.topics.delete(['a', 'b'])
+//   single item    returns its value or throws its error       await admin.topics.delete('a')
+//   array          returns a value or an error for each item   await admin.topics.delete(['a', 'b'])
 //
-// A failure of the call as a whole (no broker, no time, no permission to ask, a broker too old) is thrown in both cases.
+// If the entire call fails, for example because the client is closed or the broker is too old, both forms
+// throw.
 
 import { inspect, type InspectOptions } from 'node:util';
 
 import { KafkaError } from '../../errors/kafka-error.ts';
 
-/** One of the things asked about. */
+/** The value or the error for one item. */
 export type ItemResult<Item, Value> =
   | { readonly item: Item; readonly value: Value; readonly error?: undefined }
   | { readonly item: Item; readonly value?: undefined; readonly error: KafkaError };
 
-/** Several items failed: `errors` has each. `code` is theirs when all failed alike, else SEVERAL_ERRORS. */
+/**
+ * Thrown when several items fail. `errors` lists them. `code` is their common code, or SEVERAL_ERRORS if they
+ * differ.
+ */
 export class ItemErrors extends KafkaError {
   override readonly name = 'ItemErrors';
   readonly errors: readonly KafkaError[];
@@ -33,7 +37,7 @@ export class ItemErrors extends KafkaError {
   }
 }
 
-/** A result for each item, in the order in which they were given. */
+/** A value or an error for each item of a call, in input order. */
 export class Results<Item, Value> implements Iterable<ItemResult<Item, Value>> {
   readonly #results: readonly ItemResult<Item, Value>[];
 
@@ -45,14 +49,14 @@ export class Results<Item, Value> implements Iterable<ItemResult<Item, Value>> {
     return this.#results[Symbol.iterator]();
   }
 
-  /** As a list, with the code and the message of each error. */
+  /** Returns the results as an array. Each error is reduced to its code and message. */
   toJSON(): readonly object[] {
     return this.#results.map(({ item, value, error }) =>
       error === undefined ? { item, value } : { item, error: { code: error.code, message: error.message } },
     );
   }
 
-  /** `console.log` shows what is in it. */
+  /** Formats the results for `console.log`. */
   [inspect.custom](_depth: number, options: InspectOptions): string {
     return `Results ${inspect(this.#results, options)}`;
   }
@@ -61,23 +65,29 @@ export class Results<Item, Value> implements Iterable<ItemResult<Item, Value>> {
     return this.#results.length;
   }
 
-  /** The errors, of those that failed. */
+  /** The errors of the items that failed. */
   get errors(): readonly KafkaError[] {
     return this.#results.flatMap(({ error }) => error ?? []);
   }
 
-  /** The values, of those that did not fail. */
+  /** The values of the items that succeeded. */
   get values(): readonly Value[] {
     return this.#results.flatMap((result) => (result.error === undefined ? [result.value] : []));
   }
 
-  /** The result of one item: the very one that was given, or the first that looks the same. */
+  /**
+   * Returns the first result whose item is identical or JSON-equal to `item`, or undefined if there is none.
+   */
   get(item: Item): ItemResult<Item, Value> | undefined {
     const wanted = JSON.stringify(item);
     return this.#results.find((result) => result.item === item || JSON.stringify(result.item) === wanted);
   }
 
-  /** All values, in order. @throws the error when one item failed, ItemErrors when several did */
+  /**
+   * Returns all values in input order.
+   *
+   * @throws KafkaError if one item failed, or ItemErrors if several failed
+   */
   orThrow(): readonly Value[] {
     const { errors } = this;
     if (errors.length === 1) throw errors[0]!;
@@ -85,7 +95,7 @@ export class Results<Item, Value> implements Iterable<ItemResult<Item, Value>> {
     return this.values;
   }
 
-  /** The same with items told otherwise. */
+  /** Returns a copy with each item transformed. */
   mapItems<Other>(change: (item: Item) => Other): Results<Other, Value> {
     return new Results(
       this.#results.map((result) =>
@@ -96,7 +106,7 @@ export class Results<Item, Value> implements Iterable<ItemResult<Item, Value>> {
     );
   }
 
-  /** The same with other values. */
+  /** Returns a copy with each value transformed. Errors are unchanged. */
   map<Other>(change: (value: Value, item: Item) => Other): Results<Item, Other> {
     return new Results(
       this.#results.map((result) =>
@@ -108,15 +118,23 @@ export class Results<Item, Value> implements Iterable<ItemResult<Item, Value>> {
   }
 }
 
-/** A call that takes one thing or several. */
+/** An admin method that accepts a single item or an array. */
 export interface OneOrMany<Given, Value, Options, Item = Given> {
-  /** @throws KafkaError */
+  /**
+   * Returns the value for one item.
+   *
+   * @throws KafkaError
+   */
   (one: Given, options?: Options): Promise<Value>;
-  /** @throws KafkaError when the call as a whole fails */
+  /**
+   * Returns a value or an error for each item.
+   *
+   * @throws KafkaError if the entire call fails
+   */
   (several: readonly Given[], options?: Options): Promise<Results<Item, Value>>;
 }
 
-/** Makes such a call of one that takes several. */
+/** Adds the single-item form to a function that accepts an array. */
 export function oneOrMany<Given, Value, Options, Item = Given>(
   ask: (items: readonly Given[], options: Options | undefined) => Promise<Results<Item, Value>>,
 ): OneOrMany<Given, Value, Options, Item> {

@@ -1,4 +1,4 @@
-// Where items belong: the leader of a partition, the coordinator of a group or transactional id.
+// Routing of items to partition leaders, group coordinators and transaction coordinators.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -13,10 +13,13 @@ import type { AdminDoor } from './door.ts';
 
 const KEY_TYPE: Readonly<Record<CoordinatorType, number>> = { group: 0, transaction: 1, share: 2 };
 
-/** The version from which one request asks about many keys (KIP-699, Kafka 3.0). */
+/** The first FindCoordinator version that accepts multiple keys (KIP-699, Kafka 3.0). */
 const BATCHED_FIND_COORDINATOR = 4;
 
-/** The leaders of partitions. A topic that does not exist, or a partition without a leader, is a refusal. */
+/**
+ * Routes each item to the leader of its partition. An unknown topic or a partition without a leader gives an
+ * error.
+ */
 export function toLeaders<Item>(
   door: AdminDoor,
   partitionOf: (item: Item) => TopicPartition,
@@ -35,7 +38,7 @@ export function toLeaders<Item>(
   };
 }
 
-/** What is known about the topics; those that do not exist are left out. */
+/** Returns the metadata of the topics. Unknown topics are omitted. */
 export function knownTopics(
   door: AdminDoor,
   names: readonly string[],
@@ -44,14 +47,14 @@ export function knownTopics(
   return door.cluster.topics(names, { ...options, allowMissing: true, autoCreate: false });
 }
 
-/** UNKNOWN_TOPIC_OR_PARTITION, asked again when this client has just made the topic. */
+/** Returns UNKNOWN_TOPIC_OR_PARTITION, marked for retry if this client created the topic recently. */
 export function unknownTopic(door: AdminDoor, topic: string): { errorCode: number; again: boolean } {
   return { errorCode: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, again: door.isNewTopic(topic) };
 }
 
 /**
- * The coordinators of many keys, found with one request where the broker can (Kafka 3.0), so that items of one coordinator share a request.
- * A single key goes by what the cluster remembers.
+ * Routes each item to its coordinator. From Kafka 3.0, several keys are resolved in one request, so that
+ * items with the same coordinator can be batched. A single key uses the coordinator cache.
  */
 export function toCoordinators<Item>(
   door: AdminDoor,

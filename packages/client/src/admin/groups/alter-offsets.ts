@@ -1,4 +1,4 @@
-// OffsetCommit from outside of a group: only while it has no members, as Kafka wants it.
+// OffsetCommit from outside the group. Kafka allows it only while the group has no members.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -16,25 +16,27 @@ import type { AdminDoor } from '../core/door.ts';
 import type { Results } from '../core/results.ts';
 
 export interface OffsetToSet extends TopicPartition {
-  /** The next record to read. */
+  /** The offset of the next record to read. */
   readonly offset: number;
-  /** -1 or left out: not known. */
+  /** The leader epoch of the last record read. Defaults to -1 (unknown). */
   readonly leaderEpoch?: number;
   readonly metadata?: string;
 }
 
 const api = { request: offsetCommitRequest, response: offsetCommitResponse };
-/** The last version that names topics; the next one has ids. */
+/** The last version that uses topic names instead of topic IDs. */
 const NAMED = 9;
 const HINT = 'Offsets can be set only while the group has no members: stop its consumers first.';
 
-/** What a coordinator says to somebody who is no member while there are some; older ones say the second while these are just joining. */
+/**
+ * The errors that a non-member gets while the group has members. Older brokers return REBALANCE_IN_PROGRESS
+ * while members are joining.
+ */
 const HAS_MEMBERS: ReadonlySet<number | undefined> = new Set([
   ErrorCode.UNKNOWN_MEMBER_ID,
   ErrorCode.REBALANCE_IN_PROGRESS,
 ]);
 
-/** Errors of a partition: UNKNOWN_MEMBER_ID or REBALANCE_IN_PROGRESS (the group has members), UNKNOWN_TOPIC_OR_PARTITION, OFFSET_METADATA_TOO_LARGE, GROUP_AUTHORIZATION_FAILED. */
 export async function alterOffsets(
   door: AdminDoor,
   group: string,

@@ -1,4 +1,5 @@
-// OffsetFetch: what groups have committed. Many groups of one coordinator share a request from version 8 on (KIP-709, Kafka 3.0).
+// Reads, sets and deletes the committed offsets of groups. From OffsetFetch version 8 (KIP-709, Kafka 3.0),
+// groups with the same coordinator share a request.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -23,30 +24,29 @@ import { toCoordinators } from '../core/routes.ts';
 import { movedGroup } from './moved-group.ts';
 
 export interface CommittedOffset extends TopicPartition {
-  /** The next record to read. */
+  /** The offset of the next record to read. */
   readonly offset: number;
-  /** Of the last record read; -1: not known. */
+  /** The leader epoch of the last record read, or -1 if it is unknown. */
   readonly leaderEpoch: number;
   readonly metadata: string;
 }
 
 export interface CommittedOffsetsOptions extends CallOptions {
-  /** Only these partitions. Default: all that have a committed offset. */
+  /** The partitions to return. Defaults to all partitions with a committed offset. */
   readonly partitions?: readonly TopicPartition[];
-  /** Waits for transactions that commit offsets to end, where the broker can (KIP-447). Default: false, the last stable ones are told. */
+  /**
+   * Waits for pending transactional offset commits, if the broker supports it (KIP-447). Defaults to false,
+   * which returns the last stable commits.
+   */
   readonly requireStable?: boolean;
 }
 
 const api = { request: offsetFetchRequest, response: offsetFetchResponse };
 const BATCHED = 8;
-/** The last version that names topics; the next one has ids. */
+/** The last version that uses topic names instead of topic IDs. */
 const NAMED = 9;
 const STABLE = 7;
 
-/**
- * Partitions without a committed offset are left out; a group that does not exist has none.
- * Errors of a group: GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND (not of consumers), UNSTABLE_OFFSET_COMMIT (once the time is over).
- */
 export function committedOffsets(
   door: AdminDoor,
 ): OneOrMany<string, readonly CommittedOffset[], CommittedOffsetsOptions> {
@@ -143,7 +143,8 @@ function outcome(
   const offsets: CommittedOffset[] = [];
   for (const { name, partitions } of topics) {
     for (const partition of partitions) {
-      // A partition whose topic is gone, or may not be seen, has nothing to tell; one that is unstable makes the whole group wait.
+      // Skip partitions whose topic is deleted or not authorized. An unstable partition makes the entire
+      // group retry.
       if (partition.errorCode === ErrorCode.UNSTABLE_OFFSET_COMMIT) return { errorCode: partition.errorCode };
       if (partition.errorCode !== 0 || partition.committedOffset < 0) continue;
       offsets.push({

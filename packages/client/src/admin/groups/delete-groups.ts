@@ -1,5 +1,3 @@
-// DeleteGroups: groups without members, with all their offsets.
-
 import { ErrorCode } from '@moldau/protocol';
 import {
   deleteGroupsRequest,
@@ -16,10 +14,6 @@ import { movedGroup } from './moved-group.ts';
 
 const api = { request: deleteGroupsRequest, response: deleteGroupsResponse };
 
-/**
- * Errors of a group: NON_EMPTY_GROUP (it has members), GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED, and from
- * Kafka 4.4 GROUP_DELETION_FAILED, whose message has the cause.
- */
 export function deleteGroups(door: AdminDoor): OneOrMany<string, void, CallOptions> {
   return oneOrMany((groups, options = {}) =>
     askEach<string, void>(

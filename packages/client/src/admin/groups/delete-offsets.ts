@@ -1,4 +1,4 @@
-// OffsetDelete (KIP-496, Kafka 2.4): forgets what a group has committed of partitions that it does not read.
+// OffsetDelete (KIP-496, Kafka 2.4).
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -15,7 +15,6 @@ import type { Results } from '../core/results.ts';
 
 const api = { request: offsetDeleteRequest, response: offsetDeleteResponse };
 
-/** Errors of a partition: GROUP_SUBSCRIBED_TO_TOPIC, UNKNOWN_TOPIC_OR_PARTITION, GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED. */
 export function deleteOffsets(
   door: AdminDoor,
   group: string,

@@ -1,9 +1,8 @@
-// Who is in a group and who has what, whichever protocol it speaks. Nothing tells the type beforehand on every broker, so the coordinator is
-// asked in turn, as far as it has the API, about those groups that were not of the kind before:
+// Lists and describes groups of any type. Not all brokers can report the type of a group in advance. So we
+// try each describe API that the coordinator supports, and move on after GROUP_ID_NOT_FOUND:
 //
-//   ConsumerGroupDescribe (KIP-848) ──GROUP_ID_NOT_FOUND──> ShareGroupDescribe (KIP-932) ──> DescribeGroups (classic)
-//
-// (A group of Kafka Streams' own protocol, KIP-1071, is told of by StreamsGroupDescribe.)
+//   ConsumerGroupDescribe --> ShareGroupDescribe --> StreamsGroupDescribe --> DescribeGroups
+//   (KIP-848)                 (KIP-932)              (KIP-1071)               (classic)
 
 import { ErrorCode, Reader } from '@moldau/protocol';
 import type { Codec } from '@moldau/protocol';
@@ -48,17 +47,17 @@ import type { GroupType } from './list-groups.ts';
 
 export interface GroupMember {
   readonly memberId: string;
-  /** Of a static member (KIP-345). */
+  /** The group instance ID of a static member (KIP-345). */
   readonly instanceId: string | undefined;
   readonly clientId: string;
   readonly clientHost: string;
   readonly rack: string | undefined;
-  /** KIP-848 and later; undefined in classic groups. */
+  /** Undefined in classic groups. */
   readonly memberEpoch: number | undefined;
   readonly subscribedTopics: readonly string[];
   readonly subscribedPattern: string | undefined;
   readonly assignment: readonly TopicPartition[];
-  /** What it will have once others have given it up; undefined where the protocol has no such thing. */
+  /** The assignment that the member is converging to. Undefined in classic and share groups. */
   readonly targetAssignment: readonly TopicPartition[] | undefined;
 }
 
@@ -66,19 +65,19 @@ export interface GroupDescription {
   readonly group: string;
   readonly type: GroupType;
   readonly state: string;
-  /** `consumer` for consumers of the classic protocol. */
+  /** The protocol type, for example `consumer`. */
   readonly protocolType: string;
-  /** Who assigns partitions: `range`, `uniform`, … */
+  /** The name of the partition assignor, for example `range` or `uniform`. */
   readonly assignor: string;
-  /** undefined in classic groups. */
+  /** The group epoch. Undefined in classic groups. */
   readonly epoch: number | undefined;
   readonly members: readonly GroupMember[];
-  /** What the asking user may do with it; undefined unless asked for. */
+  /** The operations that the caller may perform on the group. Undefined unless requested. */
   readonly authorizedOperations?: readonly AclOperation[] | undefined;
 }
 
 export interface DescribeGroupsOptions extends CallOptions {
-  /** Asks what this user may do with each group (KIP-430, Kafka 2.3). */
+  /** Includes the authorized operations of the caller (KIP-430). Requires Kafka 2.3. Defaults to false. */
   readonly authorizedOperations?: boolean;
 }
 
@@ -88,7 +87,6 @@ const streamsApi = { request: streamsGroupDescribeRequest, response: streamsGrou
 const classicApi = { request: describeGroupsRequest, response: describeGroupsResponse };
 const CLASSIC_WITH_OPERATIONS = 3;
 
-/** Errors of a group: GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED, INVALID_GROUP_ID. */
 export function describeGroups(door: AdminDoor): OneOrMany<string, GroupDescription, DescribeGroupsOptions> {
   return oneOrMany((groups, options = {}) =>
     askEach<string, GroupDescription>(
@@ -123,7 +121,7 @@ type Ask = (
   found: Map<string, Outcome<GroupDescription>>,
 ) => Promise<void>;
 
-/** A group that is not of the kinds asked about so far. */
+/** Whether none of the APIs tried so far has recognized the group. */
 function isOpen(outcome: Outcome<GroupDescription> | undefined): boolean {
   return (
     outcome === undefined ||
@@ -237,7 +235,7 @@ function describeShare(group: DescribedShareGroup): GroupDescription {
   };
 }
 
-/** Tasks of a subtopology are told as partitions of it. */
+/** Reports each task as a partition whose topic is the subtopology ID. */
 function describeStreams(group: DescribedStreamsGroup): GroupDescription {
   const tasks = (
     ids: readonly { subtopologyId: string; partitions: readonly number[] }[],
@@ -267,7 +265,7 @@ function describeStreams(group: DescribedStreamsGroup): GroupDescription {
   };
 }
 
-/** The state of a classic group that does not exist. */
+/** The state that DescribeGroups reports for a group that does not exist. */
 const DEAD = 'Dead';
 
 function describeClassic(group: DescribedClassicGroup): GroupDescription | undefined {
@@ -301,7 +299,10 @@ function describeClassic(group: DescribedClassicGroup): GroupDescription | undef
   };
 }
 
-/** What members of the classic protocol tell each other: a version, and the message. undefined when there is none or it is not Kafka's. */
+/**
+ * Decodes a version-prefixed message of the classic consumer protocol. Returns undefined if it is empty or
+ * malformed.
+ */
 function embedded<T>(codec: Codec<T>, bytes: Uint8Array): T | undefined {
   if (bytes.length < 2) return undefined;
   try {

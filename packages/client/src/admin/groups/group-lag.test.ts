@@ -25,7 +25,7 @@ test('lag counts what is there between the committed offset and the end', () => 
     [
       ['gone', 0, 4, undefined],
       ['t', 0, 7, 3],
-      ['t', 1, 2, 1], // records 2 to 4 are deleted already
+      ['t', 1, 2, 1], // Records 2 to 4 have already been deleted.
       ['t', 2, undefined, undefined],
     ],
   );

@@ -1,6 +1,8 @@
-// How far groups are behind: what they have committed, beside where the partitions end. For any number of groups one OffsetFetch a coordinator and
-// two ListOffsets a leader. Coordinators answer for a group that they never heard of as for one that has committed nothing: of those without any offset
-// it is asked whether they exist.
+// Computes consumer lag from committed offsets and end offsets. For any number of groups, it takes one
+// OffsetFetch per coordinator and two ListOffsets per leader.
+//
+// OffsetFetch does not distinguish an unknown group from a group without offsets, so we describe such groups
+// to check that they exist.
 
 import { ErrorCode } from '@moldau/protocol';
 
@@ -16,33 +18,38 @@ import { committedOffsets, type CommittedOffset } from './committed-offsets.ts';
 import { describeGroups } from './describe-groups.ts';
 
 export interface PartitionLag extends TopicPartition {
-  /** The next record to read; undefined: nothing is committed. */
+  /** The committed offset, or undefined if there is none. */
   readonly committed: number | undefined;
-  /** The first record there is. undefined: the partition could not be asked. */
+  /** The log start offset, or undefined if it could not be fetched. */
   readonly start: number | undefined;
-  /** Behind the last record the group can read. */
+  /** The offset after the last record that the group can read, or undefined if it could not be fetched. */
   readonly end: number | undefined;
-  /** Records between `committed` and `end`, those already deleted not counted. undefined when either is not known. */
+  /**
+   * The number of records from `committed` to `end`, excluding deleted records. Undefined if either offset is
+   * unknown.
+   */
   readonly lag: number | undefined;
   readonly metadata: string;
 }
 
 export interface GroupLag {
   readonly group: string;
-  /** Every partition of every topic that the group has committed something of. */
+  /** All partitions of the topics for which the group has committed offsets. */
   readonly partitions: readonly PartitionLag[];
-  /** The sum of what is known. */
+  /** The sum of all known partition lags. */
   readonly total: number;
 }
 
 export interface LagOptions extends CallOptions {
-  /** `read_committed` (default): up to the first open transaction, which is all that a consumer of committed records can read. */
+  /** Defaults to `read_committed`, which measures lag up to the last stable offset. */
   readonly isolation?: 'read_committed' | 'read_uncommitted';
-  /** Only these topics, whether something is committed of them or not. Default: those that the group has committed something of. */
+  /**
+   * The topics to report, even if they have no committed offsets. Defaults to the topics with committed
+   * offsets.
+   */
   readonly topics?: readonly string[];
 }
 
-/** Errors of a group: GROUP_ID_NOT_FOUND when there is none of this name; else as of `committed`. */
 export function groupLag(door: AdminDoor): OneOrMany<string, GroupLag, LagOptions> {
   return oneOrMany(async (groups, options = {}) => {
     const call = partsOf(door.cluster.clock, options);
@@ -68,7 +75,7 @@ export function groupLag(door: AdminDoor): OneOrMany<string, GroupLag, LagOption
 
 type Committed = Results<string, readonly CommittedOffset[]>;
 
-/** The same, with an error for groups that do not exist. */
+/** Replaces the result of each group that does not exist with an error. */
 async function existingOnly(door: AdminDoor, committed: Committed, call: CallOptions): Promise<Committed> {
   const doubtful = Array.from(committed).flatMap(({ item, value }) => (value?.length === 0 ? [item] : []));
   if (doubtful.length === 0) return committed;
@@ -112,7 +119,7 @@ async function offsetsAt(
   return offsets;
 }
 
-/** One group's lag, of what is committed and where partitions begin and end. */
+/** Computes the lag of one group from its committed offsets and the start and end offsets. */
 export function lagOf(
   group: string,
   committed: readonly CommittedOffset[],
@@ -122,7 +129,7 @@ export function lagOf(
   ends: ReadonlyMap<string, number>,
 ): GroupLag {
   const byKey = new Map(committed.map((offset) => [partitionKey(offset.topic, offset.partition), offset]));
-  // Committed partitions of a topic that is gone are shown too: nobody else would tell.
+  // Also include the committed partitions of deleted topics, which would otherwise be invisible.
   const all = new Map<string, TopicPartition>();
   for (const partition of [...partitions.filter(({ topic }) => topics.has(topic)), ...committed]) {
     all.set(partitionKey(partition.topic, partition.partition), partition);

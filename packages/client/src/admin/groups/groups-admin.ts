@@ -1,4 +1,4 @@
-// Everything about groups in one object.
+// The `admin.groups` API.
 
 import type { TopicPartition } from '../../record.ts';
 import type { CallOptions } from '../core/call-options.ts';
@@ -14,44 +14,74 @@ import { listGroups, type ListedGroup, type ListGroupsOptions } from './list-gro
 import { removeMembers, type MemberRef } from './remove-members.ts';
 import { seekGroup, type SeekOptions, type SeekStep, type SeekTarget } from './seek-group.ts';
 
-/** A group's offsets as data: kept in a file, and given back to `seek(group, { offsets })`. */
+/** The committed offsets of a group in a serializable form. Restore them with `seek(group, { offsets })`. */
 export interface ExportedOffsets {
   readonly group: string;
   readonly offsets: readonly CommittedOffset[];
 }
 
 export interface GroupsAdmin {
-  /** The groups of all coordinators. */
+  /** Lists the groups on all coordinators. */
   list(options?: ListGroupsOptions): Promise<readonly ListedGroup[]>;
-  /** Members and what they have, of groups of any protocol. */
+  /**
+   * Describes the state, members and assignments of groups of any type.
+   *
+   * Per-group errors: GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED, INVALID_GROUP_ID.
+   */
   readonly describe: OneOrMany<string, GroupDescription, DescribeGroupsOptions>;
-  /** Removes groups without members, and their offsets. */
+  /**
+   * Deletes empty groups and their committed offsets.
+   *
+   * Per-group errors: NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED, and from Kafka 4.4
+   * GROUP_DELETION_FAILED, whose message gives the cause.
+   */
   readonly delete: OneOrMany<string, void, CallOptions>;
-  /** What they have committed. */
+  /**
+   * Returns the committed offsets. Partitions without one are omitted, and an unknown group has none.
+   *
+   * Per-group errors: GROUP_AUTHORIZATION_FAILED, GROUP_ID_NOT_FOUND (not a consumer group),
+   * UNSTABLE_OFFSET_COMMIT (after the timeout).
+   */
   readonly committed: OneOrMany<string, readonly CommittedOffset[], CommittedOffsetsOptions>;
-  /** How far they are behind. One that does not exist is an error, GROUP_ID_NOT_FOUND. */
+  /**
+   * Returns the consumer lag of each partition. An unknown group fails with GROUP_ID_NOT_FOUND. Other errors
+   * are the same as for `committed`.
+   */
   readonly lag: OneOrMany<string, GroupLag, LagOptions>;
-  /** Moves a group without members to other offsets; with `dryRun` only says what would be done. */
+  /**
+   * Resets the offsets of an empty group and returns the change for each partition. With `dryRun`, nothing is
+   * committed.
+   */
   seek(group: string, target: SeekTarget, options?: SeekOptions): Promise<readonly SeekStep[]>;
-  /** Sets committed offsets of a group without members, one by one. */
+  /**
+   * Sets the committed offsets of an empty group.
+   *
+   * Per-partition errors: UNKNOWN_MEMBER_ID or REBALANCE_IN_PROGRESS (the group has members),
+   * UNKNOWN_TOPIC_OR_PARTITION, OFFSET_METADATA_TOO_LARGE, GROUP_AUTHORIZATION_FAILED.
+   */
   alterOffsets(
     group: string,
     offsets: readonly OffsetToSet[],
     options?: CallOptions,
   ): Promise<Results<TopicPartition, void>>;
-  /** Forgets committed offsets of partitions that the group does not read (KIP-496). */
+  /**
+   * Deletes the committed offsets of topics that the group is not subscribed to (KIP-496).
+   *
+   * Per-partition errors: GROUP_SUBSCRIBED_TO_TOPIC, UNKNOWN_TOPIC_OR_PARTITION, GROUP_ID_NOT_FOUND,
+   * GROUP_AUTHORIZATION_FAILED.
+   */
   deleteOffsets(
     group: string,
     partitions: readonly TopicPartition[],
     options?: CallOptions,
   ): Promise<Results<TopicPartition, void>>;
-  /** Makes members leave (KIP-345); running ones join again. */
+  /** Removes members from a group (KIP-345). Members that are still running will rejoin. */
   removeMembers(
     group: string,
     members: 'all' | readonly MemberRef[],
     options?: CallOptions & { readonly reason?: string },
   ): Promise<Results<MemberRef, void>>;
-  /** The committed offsets as data for `seek`. */
+  /** Exports the committed offsets in the form that `seek` accepts. */
   export(group: string, options?: CommittedOffsetsOptions): Promise<ExportedOffsets>;
 }
 

@@ -1,4 +1,4 @@
-// ListGroups, of every broker: each knows the groups that it coordinates (KIP-518 states, KIP-848 types).
+// ListGroups is sent to every broker, because each reports only the groups that it coordinates.
 
 import {
   listGroupsRequest,
@@ -9,26 +9,26 @@ import type { CallOptions } from '../core/call-options.ts';
 import type { AdminDoor } from '../core/door.ts';
 import { askBrokers, brokerIds } from '../core/every-broker.ts';
 
-/** How a group's members agree: the classic protocol, KIP-848, KIP-932 (share) or KIP-1071 (streams). */
+/** The group protocol: `classic`, `consumer` (KIP-848), `share` (KIP-932) or `streams` (KIP-1071). */
 export type GroupType = 'classic' | 'consumer' | 'share' | 'streams';
 
 export interface ListedGroup {
   readonly group: string;
-  /** `Stable`, `Empty`, `PreparingRebalance`, …; undefined before Kafka 2.6. */
+  /** The group state, for example `Stable`, `Empty` or `PreparingRebalance`. Undefined before Kafka 2.6. */
   readonly state: string | undefined;
-  /** undefined before Kafka 3.7: classic. */
+  /** Undefined before Kafka 3.7, where all groups are classic. */
   readonly type: GroupType | undefined;
-  /** `consumer` for consumers; Connect has its own; '' for a group that only has offsets. */
+  /** For example `consumer` or `connect`. Empty for a group that only has committed offsets. */
   readonly protocolType: string;
-  /** Broker id. */
+  /** The broker ID of the coordinator. */
   readonly coordinator: number;
 }
 
 export interface ListGroupsOptions extends CallOptions {
-  /** Only groups in these states, as `Stable`. */
+  /** Returns only groups in these states, for example `Stable` (KIP-518). Requires Kafka 2.6. */
   readonly states?: readonly string[];
   readonly types?: readonly GroupType[];
-  /** Only groups whose members say they are of these: `consumer`, `connect`, … */
+  /** Returns only groups with these protocol types, for example `consumer` or `connect`. */
   readonly protocolTypes?: readonly string[];
 }
 
@@ -36,7 +36,7 @@ const api = { request: listGroupsRequest, response: listGroupsResponse };
 const WITH_STATES = 4;
 const WITH_TYPES = 5;
 
-/** @throws KafkaError when a broker did not answer in time: the list would not be whole */
+/** @throws KafkaError if any broker does not respond in time, because the list would be incomplete */
 export async function listGroups(
   door: AdminDoor,
   options: ListGroupsOptions = {},
@@ -64,7 +64,7 @@ export async function listGroups(
     },
     options,
   );
-  // A coordinator that moved meanwhile may be told of by both brokers.
+  // If a coordinator moved during the call, two brokers may report the same group.
   const byName = new Map(results.orThrow().flatMap((groups) => groups.map((group) => [group.group, group])));
   const { protocolTypes } = options;
   const wanted = [...byName.values()].filter(

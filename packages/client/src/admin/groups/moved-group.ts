@@ -1,8 +1,7 @@
-// A group's coordinator moved: it is looked for again.
-
 import { ErrorCode } from '@moldau/protocol';
 import type { AdminDoor } from '../core/door.ts';
 
+/** Returns an `onRetry` callback that invalidates the cached group coordinator after a coordinator error. */
 export function movedGroup(door: AdminDoor): (group: string, errorCode: number) => void {
   return (group, errorCode) => {
     if (errorCode === ErrorCode.NOT_COORDINATOR || errorCode === ErrorCode.COORDINATOR_NOT_AVAILABLE) {

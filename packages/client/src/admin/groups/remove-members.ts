@@ -1,5 +1,5 @@
-// LeaveGroup on behalf of members: of static members that will not come back, or of all at once (KIP-345, Kafka 2.4). Before, a request is about one
-// member, by its id.
+// Removes members with LeaveGroup. From Kafka 2.4 (KIP-345), one request can remove several members,
+// including static ones. Older brokers accept one member ID per request.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -17,13 +17,13 @@ import type { AdminDoor } from '../core/door.ts';
 import { Results } from '../core/results.ts';
 import { describeGroups } from './describe-groups.ts';
 
-/** A member by the one or the other. */
+/** Identifies a member by its group instance ID or its member ID. */
 export type MemberRef = { readonly instanceId: string } | { readonly memberId: string };
 
 const api = { request: leaveGroupRequest, response: leaveGroupResponse };
 const MANY = 3;
 
-/** `all`, or some. Errors of a member: UNKNOWN_MEMBER_ID, GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED. */
+/** Per-member errors: UNKNOWN_MEMBER_ID, GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED. */
 export async function removeMembers(
   door: AdminDoor,
   group: string,

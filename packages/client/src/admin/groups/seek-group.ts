@@ -1,6 +1,8 @@
-// Moving a group to other offsets, as Kafka's kafka-consumer-groups and kafka-share-groups --reset-offsets do: the plan first (which is all that a dry run is),
-// then the commit. A target outside of what a partition has is moved to its nearest end, as Kafka does. A share group has no committed offsets: it is moved to
-// where each partition begins.
+// Resets the offsets of a group, like `--reset-offsets` of kafka-consumer-groups and kafka-share-groups. It
+// computes a plan and then commits it, unless this is a dry run.
+//
+// As in Kafka, a target outside the log is clamped to its start or end. For a share group, the reset moves
+// the share partition start offsets.
 
 import { brokerError, clientError, KafkaError } from '../../errors/kafka-error.ts';
 import { ErrorCode } from '@moldau/protocol';
@@ -17,14 +19,14 @@ import { shareGroupsAdmin } from '../share-groups/share-groups.ts';
 import { describeGroups, type GroupDescription } from './describe-groups.ts';
 
 /**
- * Where to:
+ * The position to reset a group to.
  *
- *   earliest, latest            the ends of each partition
- *   { time }                    the first record from then on (ms since 1970 or a Date), else the end
- *   { ago }                     the same, so many ms before now
- *   { offset }                  this offset in every partition
- *   { shift }                   so many records on (or back, when negative) from what is committed
- *   { offsets }                 an offset for each partition, such as `groups.export` gives
+ * - `earliest`, `latest`: the start or end of each partition.
+ * - `{ time }`: the first record at or after this time (a Date or ms since the Unix epoch), or else the end.
+ * - `{ ago }`: the same as `time`, given as milliseconds before now.
+ * - `{ offset }`: this offset in every partition.
+ * - `{ shift }`: the committed offset plus this number, which may be negative.
+ * - `{ offsets }`: an offset for each partition, as returned by `groups.export`.
  */
 export type SeekTarget =
   | 'earliest'
@@ -36,20 +38,26 @@ export type SeekTarget =
   | { readonly offsets: readonly (TopicPartition & { readonly offset: number })[] };
 
 export interface SeekOptions extends CallOptions {
-  /** Which partitions: topics with all of theirs, or single ones. Default: all of the topics that the group has committed something of. */
+  /**
+   * The topics or partitions to reset. Defaults to the partitions in an `offsets` target, or else to all
+   * topics with committed offsets.
+   */
   readonly topics?: readonly (TopicName | TopicPartition)[];
-  /** Only says what would be done. */
+  /** Returns the plan without committing it. Defaults to false. */
   readonly dryRun?: boolean;
 }
 
-/** One partition's move. */
+/** The offset change for one partition. */
 export interface SeekStep extends TopicPartition {
-  /** undefined: nothing was committed. */
+  /** The previous offset, or undefined if none was committed. */
   readonly from: number | undefined;
   readonly to: number;
 }
 
-/** @throws KafkaError NON_EMPTY_GROUP while the group has members, UNKNOWN_TOPIC_OR_PARTITION, INVALID_ARGUMENT, or what the brokers say */
+/**
+ * @throws KafkaError NON_EMPTY_GROUP if the group has members, UNKNOWN_TOPIC_OR_PARTITION, INVALID_ARGUMENT,
+ *   or another broker error
+ */
 export async function seekGroup(
   door: AdminDoor,
   group: string,
@@ -83,7 +91,7 @@ export async function seekGroup(
 
 type Offset = TopicPartition & { readonly offset: number };
 
-/** Where a kind of group keeps its offsets. */
+/** Reads and writes the offsets of one type of group. */
 interface KeptOffsets {
   read(group: string, call: CallOptions): Promise<readonly Offset[]>;
   write(group: string, offsets: readonly Offset[], call: CallOptions): Promise<Results<TopicPartition, void>>;
@@ -206,7 +214,7 @@ function wantedOffset(
   return timed < 0 ? end : timed;
 }
 
-/** Undefined: there is no such group yet; the commit makes one. */
+/** Returns undefined if the group does not exist yet. The commit then creates it. */
 async function existing(
   door: AdminDoor,
   group: string,

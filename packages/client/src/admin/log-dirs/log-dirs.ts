@@ -1,4 +1,4 @@
-// Where brokers keep partitions on their disks: DescribeLogDirs and AlterReplicaLogDirs (KIP-113).
+// The `admin.logDirs` API: DescribeLogDirs and AlterReplicaLogDirs (KIP-113).
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -22,37 +22,45 @@ import { oneOrMany, type OneOrMany, type Results } from '../core/results.ts';
 
 export interface LogDir {
   readonly path: string;
-  /** The directory cannot be used: KAFKA_STORAGE_ERROR. */
+  /** KAFKA_STORAGE_ERROR if the directory is offline, otherwise undefined. */
   readonly error: KafkaError | undefined;
-  /** Bytes of its volume; -1 where the broker does not say (before Kafka 3.3). */
+  /** The size of the volume in bytes, or -1 before Kafka 3.3. */
   readonly totalBytes: number;
   readonly usableBytes: number;
-  /** It gets no new replicas (KIP-1066, Kafka 4.3). */
+  /** Whether the directory is excluded from new replica placement (KIP-1066, Kafka 4.3). */
   readonly cordoned: boolean;
   readonly replicas: readonly (TopicPartition & {
-    /** Bytes. */
+    /** The size of the replica in bytes. */
     readonly size: number;
-    /** Records behind the partition's end; of a replica that moves here, behind the other directory's. */
+    /**
+     * The number of offsets by which the replica lags the partition. A future replica is compared with the
+     * current replica.
+     */
     readonly offsetLag: number;
-    /** It is on its way here from another directory. */
+    /** Whether this is a future replica, which is being moved here from another directory. */
     readonly isFuture: boolean;
   })[];
 }
 
 export interface ReplicaMove extends TopicPartition {
-  /** Whose replica. */
+  /** The ID of the broker that hosts the replica. */
   readonly broker: number;
-  /** Absolute path of a directory of that broker. */
+  /** The absolute path of the target log directory on that broker. */
   readonly path: string;
 }
 
 export interface LogDirsAdmin {
-  /** Of some brokers, or of all. */
+  /** Describes the log directories of the given brokers, or of all brokers. */
   describe(
     brokers: 'all' | readonly number[],
     options?: CallOptions & { readonly partitions?: readonly TopicPartition[] },
   ): Promise<Results<number, readonly LogDir[]>>;
-  /** Moves replicas between directories of a broker. Errors: LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR, REPLICA_NOT_AVAILABLE (not yet there: it will come there). */
+  /**
+   * Moves replicas between the log directories of a broker.
+   *
+   * Per-replica errors: LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR, REPLICA_NOT_AVAILABLE. The last one means
+   * that the replica is not on the broker yet, and will be created in the given directory.
+   */
   readonly move: OneOrMany<ReplicaMove, void, CallOptions>;
 }
 
@@ -138,7 +146,8 @@ function moveReplicas(door: AdminDoor): OneOrMany<ReplicaMove, void, CallOptions
           );
           return some.map(({ topic, partition }) => {
             const errorCode = codes.get(partitionKey(topic, partition)) ?? ErrorCode.UNKNOWN_SERVER_ERROR;
-            // Where the broker will put the replica is noted all the same: to ask again would change nothing.
+            // The broker records the directory even on REPLICA_NOT_AVAILABLE, so a retry would change
+            // nothing.
             return errorCode === 0 ? { value: undefined } : { errorCode, again: 'never' as const };
           });
         },

@@ -1,4 +1,4 @@
-// ListOffsets: where partitions begin and end, and which record is the first of a time; one request for each leader and isolation level.
+// The `admin.offsets` API. It sends one ListOffsets request per partition leader.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -17,15 +17,15 @@ import { oneOrMany, type OneOrMany } from '../core/results.ts';
 import { toLeaders, unknownTopic } from '../core/routes.ts';
 
 /**
- * Which offset is wanted:
+ * The offset to look up.
  *
- *   earliest            the first record
- *   latest              behind the last: of the partition, or of what is committed with `isolation: 'read_committed'`
- *   max-timestamp       the record with the latest time (KIP-734, Kafka 3.0)
- *   earliest-local      the first on the broker's own disk (KIP-405, Kafka 3.6)
- *   latest-tiered       the last in remote storage (KIP-1005, Kafka 3.9)
- *   earliest-pending-upload   the first that is not in remote storage yet (KIP-1023, Kafka 4.2)
- *   { time }            the first record from then on; ms since 1970 or a Date
+ * - `earliest`: the log start offset.
+ * - `latest`: the high watermark, or the last stable offset with `isolation: 'read_committed'`.
+ * - `max-timestamp`: the record with the highest timestamp (KIP-734, Kafka 3.0).
+ * - `earliest-local`: the first offset on the local disk of the broker (KIP-405, Kafka 3.6).
+ * - `latest-tiered`: the last offset in remote storage (KIP-1005, Kafka 3.9).
+ * - `earliest-pending-upload`: the first offset not yet in remote storage (KIP-1023, Kafka 4.2).
+ * - `{ time }`: the first record at or after this time (a Date or ms since the Unix epoch).
  */
 export type OffsetWanted =
   | 'earliest'
@@ -43,16 +43,19 @@ export interface OffsetQuestion {
 }
 
 export interface OffsetAnswer {
-  /** -1: no such record (a time later than all). */
+  /** The offset, or -1 if no record matches, for example for a time after the last record. */
   readonly offset: number;
-  /** ms since 1970 of that record; -1 when it is none's. */
+  /** The timestamp of the record in ms since the Unix epoch, or -1 if there is none. */
   readonly timestamp: number;
-  /** -1: not known. */
+  /** The leader epoch, or -1 if it is unknown. */
   readonly leaderEpoch: number;
 }
 
 export interface ListOffsetsOptions extends CallOptions {
-  /** What `latest` means. Default `read_uncommitted`: the high watermark; else where the first open transaction begins. */
+  /**
+   * Determines `latest`: the high watermark for `read_uncommitted` (the default), or the last stable offset
+   * for `read_committed`.
+   */
   readonly isolation?: 'read_committed' | 'read_uncommitted';
 }
 
@@ -67,7 +70,10 @@ const MARKS = {
 
 const api = { request: listOffsetsRequest, response: listOffsetsResponse };
 
-/** Errors of a partition: UNKNOWN_TOPIC_OR_PARTITION, LEADER_NOT_AVAILABLE, TOPIC_AUTHORIZATION_FAILED, UNSUPPORTED_FOR_MESSAGE_FORMAT. */
+/**
+ * Per-partition errors: UNKNOWN_TOPIC_OR_PARTITION, LEADER_NOT_AVAILABLE, TOPIC_AUTHORIZATION_FAILED,
+ * UNSUPPORTED_FOR_MESSAGE_FORMAT.
+ */
 export function listOffsets(
   door: AdminDoor,
 ): OneOrMany<OffsetQuestion, OffsetAnswer, ListOffsetsOptions, TopicPartition> {
@@ -78,7 +84,7 @@ export function listOffsets(
       ...mark(at),
     }));
     const isolationLevel = options.isolation === 'read_committed' ? 1 : 0;
-    // One version for all of a call: one question that needs a new broker does not hide behind another.
+    // Use one minimum version for the entire call, so that it fails if any item needs a newer broker.
     const minVersion = Math.max(0, ...items.map((item) => item.minVersion), isolationLevel * 2);
     const results = await askEach(
       door,
@@ -87,7 +93,7 @@ export function listOffsets(
         items,
         route: toLeaders(door, (item) => item),
         send: async (target, some, request) => {
-          // One partition may be asked about twice in a call, but not in a request.
+          // A call may name a partition twice, but a request may not.
           const rounds = distinctRounds(some);
           const answers = new Map<number, OffsetAnswer | { errorCode: number; again?: boolean }>();
           for (const round of rounds) {
@@ -154,7 +160,7 @@ interface Numbered<Item> {
   readonly index: number;
 }
 
-/** The items split so that no partition comes twice in one part. */
+/** Splits the items into rounds in which each partition occurs at most once. */
 function distinctRounds<Item extends TopicPartition>(items: readonly Item[]): Numbered<Item>[][] {
   const rounds: Numbered<Item>[][] = [];
   const seen = new Map<string, number>();

@@ -1,4 +1,4 @@
-// Client quotas (KIP-546, Kafka 2.6): DescribeClientQuotas and AlterClientQuotas.
+// The `admin.quotas` API: DescribeClientQuotas and AlterClientQuotas (KIP-546, Kafka 2.6).
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -18,18 +18,27 @@ import type { CallOptions } from '../core/call-options.ts';
 import type { AdminDoor } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 
-/** Whom a quota is for: a user, a client id, both, or an address; null stands for the default of that kind. */
+/**
+ * The subject of a quota: a user, a client ID, both, or an IP address. Null selects the default entity of
+ * that type.
+ */
 export interface QuotaEntity {
   readonly user?: string | null;
   readonly 'client-id'?: string | null;
   readonly ip?: string | null;
 }
 
-/** Quotas by Kafka's names: `producer_byte_rate`, `consumer_byte_rate` (bytes/s), `request_percentage`, `controller_mutation_rate`, `connection_creation_rate`. */
+/**
+ * Quota values by name: `producer_byte_rate` and `consumer_byte_rate` (bytes per second),
+ * `request_percentage`, `controller_mutation_rate` and `connection_creation_rate`.
+ */
 export type QuotaValues = Readonly<Record<string, number>>;
 
 export interface QuotaFilter {
-  /** A name, null for the default, `any` for all there are. A kind that is left out must be absent with `strict`, else may be anything. */
+  /**
+   * A name, null for the default entity, or `{ any: true }` for all. An omitted entity type matches anything,
+   * unless `strict` requires it to be absent.
+   */
   readonly user?: string | null | { readonly any: true };
   readonly 'client-id'?: string | null | { readonly any: true };
   readonly ip?: string | null | { readonly any: true };
@@ -43,12 +52,16 @@ export interface QuotaChange {
 }
 
 export interface QuotasAdmin {
-  /** The quotas of all entities that the filter matches. */
+  /** Returns the quotas of all entities that match the filter. */
   describe(
     filter?: QuotaFilter,
     options?: CallOptions,
   ): Promise<readonly { readonly entity: QuotaEntity; readonly values: QuotaValues }[]>;
-  /** Errors of an entity: INVALID_REQUEST, CLUSTER_AUTHORIZATION_FAILED. */
+  /**
+   * Sets or removes quotas.
+   *
+   * Per-entity errors: INVALID_REQUEST, CLUSTER_AUTHORIZATION_FAILED.
+   */
   readonly alter: OneOrMany<
     QuotaChange,
     void,
@@ -126,7 +139,7 @@ function alterQuotas(door: AdminDoor): QuotasAdmin['alter'] {
             validateOnly: options.validateOnly ?? false,
           });
           const answer = await door.ask(target, alterApi, message, request);
-          // Kafka answers in an order of its own.
+          // Kafka may return the entries in any order.
           const key = (parts: readonly { entityType: string; entityName: string | null }[]): string =>
             KINDS.map((kind) =>
               JSON.stringify(parts.find(({ entityType }) => entityType === kind)?.entityName),
@@ -146,7 +159,7 @@ function alterQuotas(door: AdminDoor): QuotasAdmin['alter'] {
   });
 }
 
-/** Kafka says which quota it does not know, not which there are. */
+/** Appends the valid quota names to Kafka's error about an unknown one. */
 function withChoice(
   message: string | null,
   entity: readonly { readonly entityType: string }[],

@@ -1,4 +1,4 @@
-// AlterPartitionReassignments (KIP-455, Kafka 2.4): other replicas for partitions, or an end to a reassignment under way.
+// Partition reassignments (KIP-455, Kafka 2.4) and leader elections.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -16,19 +16,22 @@ import { oneOrMany, type OneOrMany } from '../core/results.ts';
 export interface Reassignment {
   readonly topic: TopicName;
   readonly partition: number;
-  /** Broker ids, the preferred leader first; null ends the reassignment under way. */
+  /** The target broker IDs, with the preferred leader first. Null cancels the reassignment in progress. */
   readonly replicas: readonly number[] | null;
 }
 
 export interface AlterReassignmentsOptions extends CallOptions {
-  /** Whether the number of replicas may change (KIP-860, Kafka 4.1; before, and by default, it may). */
+  /** Whether the replication factor may change. Defaults to true. False requires Kafka 4.1 (KIP-860). */
   readonly allowReplicationFactorChange?: boolean;
 }
 
 const api = { request: alterPartitionReassignmentsRequest, response: alterPartitionReassignmentsResponse };
 const WITH_GUARD = 1;
 
-/** Errors of a partition: INVALID_REPLICA_ASSIGNMENT, NO_REASSIGNMENT_IN_PROGRESS, UNKNOWN_TOPIC_OR_PARTITION, CLUSTER_AUTHORIZATION_FAILED. */
+/**
+ * Per-partition errors: INVALID_REPLICA_ASSIGNMENT, NO_REASSIGNMENT_IN_PROGRESS, UNKNOWN_TOPIC_OR_PARTITION,
+ * CLUSTER_AUTHORIZATION_FAILED.
+ */
 export function alterReassignments(
   door: AdminDoor,
 ): OneOrMany<Reassignment, void, AlterReassignmentsOptions, TopicPartition> {

@@ -1,5 +1,3 @@
-// ElectLeaders (KIP-183, KIP-460): makes the preferred replica the leader, or any replica where all in sync are gone (which may lose records).
-
 import { ErrorCode } from '@moldau/protocol';
 import {
   electLeadersRequest,
@@ -14,6 +12,10 @@ import type { AdminDoor } from '../core/door.ts';
 import { brokerError } from '../../errors/kafka-error.ts';
 import { Results, type ItemResult } from '../core/results.ts';
 
+/**
+ * `preferred` elects the preferred replica (KIP-183). `unclean` elects any replica if no in-sync replica is
+ * available, which may lose records (KIP-460).
+ */
 export type ElectionType = 'preferred' | 'unclean';
 
 const TYPES: readonly ElectionType[] = ['preferred', 'unclean'];
@@ -21,8 +23,11 @@ const WITH_TYPE = 1;
 const api = { request: electLeadersRequest, response: electLeadersResponse };
 
 /**
- * Of some partitions, or of all that need it. A partition whose leader is the right one already is left out of the results.
- * Errors of a partition: PREFERRED_LEADER_NOT_AVAILABLE, ELIGIBLE_LEADERS_NOT_AVAILABLE, UNKNOWN_TOPIC_OR_PARTITION, CLUSTER_AUTHORIZATION_FAILED.
+ * Elects leaders for the given partitions, or for all that need an election. Partitions that need none are
+ * omitted from the results.
+ *
+ * Per-partition errors: PREFERRED_LEADER_NOT_AVAILABLE, ELIGIBLE_LEADERS_NOT_AVAILABLE,
+ * UNKNOWN_TOPIC_OR_PARTITION, CLUSTER_AUTHORIZATION_FAILED.
  */
 export async function electLeaders(
   door: AdminDoor,

@@ -1,5 +1,3 @@
-// ListPartitionReassignments (KIP-455, Kafka 2.4): which partitions are moving.
-
 import {
   listPartitionReassignmentsRequest,
   listPartitionReassignmentsResponse,
@@ -12,7 +10,7 @@ import type { CallOptions } from '../core/call-options.ts';
 import type { AdminDoor } from '../core/door.ts';
 
 export interface OngoingReassignment extends TopicPartition {
-  /** Broker ids, those to come and those to go among them. */
+  /** The broker IDs of all current replicas, including those being added or removed. */
   readonly replicas: readonly number[];
   readonly adding: readonly number[];
   readonly removing: readonly number[];
@@ -20,7 +18,7 @@ export interface OngoingReassignment extends TopicPartition {
 
 const api = { request: listPartitionReassignmentsRequest, response: listPartitionReassignmentsResponse };
 
-/** All that are under way, or of some partitions. */
+/** Lists the reassignments in progress, optionally for only some partitions. */
 export function listReassignments(
   door: AdminDoor,
   options: CallOptions & { readonly partitions?: readonly TopicPartition[] } = {},

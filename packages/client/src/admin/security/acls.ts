@@ -1,4 +1,5 @@
-// Who may do what: DescribeAcls, CreateAcls, DeleteAcls (KIP-140, patterns KIP-290).
+// The `admin.acls` API: DescribeAcls, CreateAcls and DeleteAcls (KIP-140, with prefixed patterns from
+// KIP-290).
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -23,7 +24,7 @@ import type { AdminDoor } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 import { OPERATIONS, type AclOperation } from './operations.ts';
 
-// Each list is by Kafka's number, from 0 on.
+// Each list is indexed by the protocol value.
 const RESOURCE_TYPES = [
   'unknown',
   'any',
@@ -41,26 +42,29 @@ type Specific<T extends string> = Exclude<T, 'unknown' | 'any' | 'match'>;
 export type AclResourceType = Specific<(typeof RESOURCE_TYPES)[number]>;
 export type { AclOperation };
 
-/** One rule. */
+/** An ACL binding. */
 export interface Acl {
   readonly resourceType: AclResourceType;
-  /** A name, a prefix of names with `pattern: 'prefixed'`, or `*`. The cluster is called `kafka-cluster`. */
+  /**
+   * A resource name, a prefix with `pattern: 'prefixed'`, or `*`. The cluster resource is named
+   * `kafka-cluster`.
+   */
   readonly resourceName: string;
-  /** Default: `literal`. */
+  /** Defaults to `literal`. */
   readonly pattern?: 'literal' | 'prefixed';
-  /** `User:alice`, or `User:*`. */
+  /** For example `User:alice` or `User:*`. */
   readonly principal: string;
-  /** An address, or `*`. Default: `*`. */
+  /** The IP address of the client. Defaults to `*`, which matches any address. */
   readonly host?: string;
   readonly operation: AclOperation;
   readonly permission: 'allow' | 'deny';
 }
 
-/** Which rules; what is left out may be anything. */
+/** Selects ACLs. An omitted field matches anything. */
 export interface AclFilter {
   readonly resourceType?: AclResourceType;
   readonly resourceName?: string;
-  /** `match`: all rules that concern the resource of this name: literal, prefixed and `*`. */
+  /** `match` selects all ACLs that apply to the named resource: literal, prefixed and wildcard. */
   readonly pattern?: 'literal' | 'prefixed' | 'match';
   readonly principal?: string;
   readonly host?: string;
@@ -69,11 +73,19 @@ export interface AclFilter {
 }
 
 export interface AclsAdmin {
-  /** The rules that a filter matches. @throws KafkaError SECURITY_DISABLED (no authorizer), CLUSTER_AUTHORIZATION_FAILED */
+  /**
+   * Lists the ACLs that match the filter.
+   *
+   * @throws KafkaError SECURITY_DISABLED (the broker has no authorizer) or CLUSTER_AUTHORIZATION_FAILED
+   */
   list(filter?: AclFilter, options?: CallOptions): Promise<readonly Required<Acl>[]>;
-  /** Errors of a rule: SECURITY_DISABLED, INVALID_REQUEST, CLUSTER_AUTHORIZATION_FAILED. */
+  /**
+   * Creates ACLs.
+   *
+   * Per-ACL errors: SECURITY_DISABLED, INVALID_REQUEST, CLUSTER_AUTHORIZATION_FAILED.
+   */
   readonly create: OneOrMany<Acl, void, CallOptions>;
-  /** Deletes all that a filter matches; the value: the rules that are gone. An empty filter is all rules, and must be meant: `{}`. */
+  /** Deletes the ACLs that match each filter and returns them. The empty filter `{}` deletes all ACLs. */
   readonly delete: OneOrMany<AclFilter, readonly Required<Acl>[], CallOptions>;
 }
 

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { operationsOf } from './operations.ts';
 
 test('a set of bits names the operations of its bits', () => {
-  // What Kafka 4.3 tells a user of a topic who may do everything with it.
+  // The value that Kafka 4.3 returns to a user with full access to a topic.
   assert.deepEqual(operationsOf(3_576), [
     'read',
     'write',

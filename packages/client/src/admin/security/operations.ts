@@ -1,6 +1,7 @@
-// What may be done with a resource, by Kafka's numbers: in access rules one of them, in descriptions a set of those that the asking user may do (KIP-430).
+// ACL operations and their protocol values. An ACL has one operation. Describe responses have a bit set of
+// the operations that the caller may perform (KIP-430).
 
-/** By Kafka's number, from 0 on. */
+/** Indexed by the protocol value. */
 export const OPERATIONS = [
   'unknown',
   'any',
@@ -22,13 +23,13 @@ export const OPERATIONS = [
 
 export type AclOperation = Exclude<(typeof OPERATIONS)[number], 'unknown' | 'any'>;
 
-/** What a rule may allow or deny. */
+/** The operations that an ACL can allow or deny. */
 export const ACL_OPERATIONS: readonly AclOperation[] = OPERATIONS.filter(isAclOperation);
 
-/** The broker was not asked, or cannot tell. */
+/** The value when authorized operations were not requested or are unavailable. */
 const NOT_TOLD = -(2 ** 31);
 
-/** The operations of a set of bits; undefined when none was told. */
+/** Decodes a bit set of operations. Returns undefined if the broker omitted it. */
 export function operationsOf(bits: number): readonly AclOperation[] | undefined {
   if (bits === NOT_TOLD) return undefined;
   return OPERATIONS.filter(

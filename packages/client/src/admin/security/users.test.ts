@@ -3,7 +3,8 @@ import { test } from 'node:test';
 import { saltPassword } from './users.ts';
 
 test('the salted password is that of RFC 7677 for its example', async () => {
-  // RFC 7677: user `user`, password `pencil`; SaltedPassword follows from salt and iterations of the server's first message.
+  // The example in RFC 7677 uses the password `pencil`, with the salt and iteration count of the first server
+  // message.
   const salt = Buffer.from('W22ZaJ0SNY7soEsUEjb6gQ==', 'base64');
   const salted = await saltPassword('pencil', salt, 4_096, 'SCRAM-SHA-256');
   assert.equal(

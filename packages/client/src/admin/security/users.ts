@@ -1,5 +1,5 @@
-// SCRAM users (KIP-554, Kafka 2.7): DescribeUserScramCredentials and AlterUserScramCredentials. The password never leaves the client: what goes to the
-// broker is salted and iterated (RFC 5802's SaltedPassword), as Kafka wants it.
+// The `admin.users` API: DescribeUserScramCredentials and AlterUserScramCredentials (KIP-554, Kafka 2.7). The
+// client sends only the SaltedPassword of RFC 5802, never the password.
 
 import { pbkdf2 } from 'node:crypto';
 import { promisify } from 'node:util';
@@ -30,7 +30,7 @@ const DIGESTS = {
   'SCRAM-SHA-256': { name: 'sha256', bytes: 32 },
   'SCRAM-SHA-512': { name: 'sha512', bytes: 64 },
 } as const;
-/** Kafka refuses fewer, and more. */
+/** The iteration range that Kafka accepts. */
 const MIN_ITERATIONS = 4_096;
 const MAX_ITERATIONS = 16_384;
 const SALT_BYTES = 20;
@@ -43,9 +43,9 @@ export interface ScramUser {
 export interface UserToSet {
   readonly user: string;
   readonly password: string;
-  /** Default: `SCRAM-SHA-512`. */
+  /** Defaults to `SCRAM-SHA-512`. */
   readonly mechanism?: ScramMechanism;
-  /** 4,096 (default) to 16,384. */
+  /** From 4,096 (the default) to 16,384. */
   readonly iterations?: number;
 }
 
@@ -55,13 +55,23 @@ export interface UserToDelete {
 }
 
 export interface UsersAdmin {
-  /** All users with SCRAM credentials. */
+  /** Lists all users with SCRAM credentials. */
   list(options?: CallOptions): Promise<readonly ScramUser[]>;
-  /** Errors of a user: RESOURCE_NOT_FOUND, CLUSTER_AUTHORIZATION_FAILED. */
+  /**
+   * Returns the SCRAM mechanisms and iteration counts of users.
+   *
+   * Per-user errors: RESOURCE_NOT_FOUND, CLUSTER_AUTHORIZATION_FAILED.
+   */
   readonly describe: OneOrMany<string, ScramUser, CallOptions>;
-  /** Creates a user or gives it another password. A user comes once in a call. Errors: UNACCEPTABLE_CREDENTIAL, CLUSTER_AUTHORIZATION_FAILED. */
+  /**
+   * Creates or replaces SCRAM credentials. Each user may occur only once per call.
+   *
+   * Per-user errors: UNACCEPTABLE_CREDENTIAL, CLUSTER_AUTHORIZATION_FAILED.
+   */
   readonly set: OneOrMany<UserToSet, void, CallOptions, string>;
-  /** Errors of a user: RESOURCE_NOT_FOUND. */
+  /**
+   * Deletes the credential of a user for one mechanism. Fails with RESOURCE_NOT_FOUND if it does not exist.
+   */
   readonly delete: OneOrMany<UserToDelete, void, CallOptions, string>;
 }
 
@@ -80,7 +90,8 @@ export function usersAdmin(door: AdminDoor): UsersAdmin {
         'listing users',
         'any',
         async (target, request) => {
-          // Empty, as null, is all users: but whoever may not see them gets no answer at all to a null from Kafka 4.3, which fails to say so.
+          // Both an empty list and null select all users. We send an empty list, because Kafka 4.3 never
+          // responds to null if the caller is not authorized.
           const message = newDescribeUserScramCredentialsRequest({ users: [] });
           const answer = (await door.ask(target, describeApi, message, request)).message;
           if (answer.errorCode !== 0) return { errorCode: answer.errorCode, message: answer.errorMessage };
@@ -173,7 +184,7 @@ async function upsertion(door: AdminDoor, given: UserToSet): Promise<ScramCreden
   return { name: nonEmpty(given.user, 'a user'), mechanism: number, iterations, salt, saltedPassword };
 }
 
-/** RFC 5802's SaltedPassword, with the password in NFKC as SASLprep wants it. */
+/** Computes the SaltedPassword of RFC 5802. The password is normalized to NFKC, as SASLprep requires. */
 export async function saltPassword(
   password: string,
   salt: Uint8Array,
@@ -194,7 +205,7 @@ function userOf(result: {
 }): ScramUser {
   return {
     user: result.user,
-    // Brokers tell them in any order.
+    // Brokers return the credentials in any order.
     credentials: result.credentialInfos
       .toSorted((a, b) => a.mechanism - b.mechanism)
       .flatMap(({ mechanism, iterations }) => {

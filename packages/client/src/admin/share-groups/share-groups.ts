@@ -1,4 +1,5 @@
-// Offsets of share groups (KIP-932): where their records begin. (What a share group has in flight between there and the end only its coordinator knows.)
+// The `admin.shareGroups` API, which manages the start offsets of share groups (KIP-932). It does not expose
+// in-flight records.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -26,23 +27,34 @@ import { toCoordinators } from '../core/routes.ts';
 import { movedGroup } from '../groups/moved-group.ts';
 
 export interface ShareGroupOffset extends TopicPartition {
-  /** Records before it are done with. */
+  /** The share partition start offset. All earlier records have been processed. */
   readonly startOffset: number;
   readonly leaderEpoch: number;
-  /** Records from there to the end that are not done with; undefined before Kafka 4.2, and where it is not known. */
+  /**
+   * The number of unprocessed records from the start offset to the end. Undefined if it is unknown, and
+   * before Kafka 4.2.
+   */
   readonly lag: number | undefined;
 }
 
 export interface ShareGroupsAdmin {
-  /** Where the group's partitions begin. Errors of a group: GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED. */
+  /**
+   * Returns the start offset of each partition.
+   *
+   * Per-group errors: GROUP_ID_NOT_FOUND, GROUP_AUTHORIZATION_FAILED.
+   */
   readonly offsets: OneOrMany<string, readonly ShareGroupOffset[], CallOptions>;
-  /** Of a group without members. Errors of a partition: NON_EMPTY_GROUP, UNKNOWN_TOPIC_OR_PARTITION. */
+  /**
+   * Sets the start offsets of an empty group.
+   *
+   * Per-partition errors: NON_EMPTY_GROUP, UNKNOWN_TOPIC_OR_PARTITION.
+   */
   alterOffsets(
     group: string,
     offsets: readonly (TopicPartition & { readonly offset: number })[],
     options?: CallOptions,
   ): Promise<Results<TopicPartition, void>>;
-  /** Forgets topics, in a group without members. */
+  /** Deletes the offsets of the given topics from an empty group. */
   deleteOffsets(
     group: string,
     topics: readonly string[],

@@ -1,4 +1,5 @@
-// Delegation tokens (KIP-48): a secret that stands for a user for a while, made by a client that has authenticated itself with SASL.
+// The `admin.tokens` API (KIP-48). A delegation token is a temporary secret that authenticates as its owner.
+// Only a client that authenticated with SASL can create one.
 
 import {
   createDelegationTokenRequest,
@@ -28,37 +29,52 @@ import type { AdminDoor } from '../core/door.ts';
 
 export interface DelegationToken {
   readonly tokenId: string;
-  /** The secret: the password of SCRAM with the token's id as user. */
+  /** The secret. Use it as the SCRAM password, with the token ID as the username. */
   readonly hmac: Uint8Array;
-  /** `User:alice`. */
+  /** The principal that the token authenticates as, for example `User:alice`. */
   readonly owner: string;
-  /** Who asked for it; undefined before Kafka 3.3. */
+  /** The principal that created the token. Undefined before Kafka 3.3. */
   readonly requester: string | undefined;
   readonly renewers: readonly string[];
-  /** ms since 1970, all three. */
+  /** The issue time. All token times are in milliseconds since the Unix epoch. */
   readonly issuedAt: number;
   readonly expiresAt: number;
-  /** No renewal goes beyond. */
+  /** The latest expiry time that a renewal can set. */
   readonly maxAt: number;
 }
 
 export interface CreateTokenOptions extends CallOptions {
-  /** Who may renew it besides the owner, `User:bob`. */
+  /** The principals that may renew the token in addition to the owner, for example `User:bob`. */
   readonly renewers?: readonly string[];
-  /** ms. Default: the broker's `delegation.token.max.lifetime.ms`. */
+  /** The maximum lifetime in milliseconds. Defaults to the broker's `delegation.token.max.lifetime.ms`. */
   readonly maxLifetime?: number;
-  /** Whom it stands for. Default: who asks (KIP-373, Kafka 3.3). */
+  /** The owner of the token. Defaults to the caller. Requires Kafka 3.3 (KIP-373). */
   readonly owner?: string;
 }
 
-/** Errors: DELEGATION_TOKEN_REQUEST_NOT_ALLOWED (no SASL), DELEGATION_TOKEN_AUTH_DISABLED, DELEGATION_TOKEN_NOT_FOUND, DELEGATION_TOKEN_OWNER_MISMATCH, DELEGATION_TOKEN_EXPIRED. */
+/**
+ * Manages delegation tokens (KIP-48).
+ *
+ * The methods throw a KafkaError with DELEGATION_TOKEN_REQUEST_NOT_ALLOWED (the connection does not use
+ * SASL), DELEGATION_TOKEN_AUTH_DISABLED, DELEGATION_TOKEN_NOT_FOUND, DELEGATION_TOKEN_OWNER_MISMATCH or
+ * DELEGATION_TOKEN_EXPIRED.
+ */
 export interface TokensAdmin {
   create(options?: CreateTokenOptions): Promise<DelegationToken>;
-  /** By its hmac, for so many ms from now (default: the broker's). Returns when it expires, ms since 1970. */
+  /**
+   * Renews a token for `for` milliseconds from now, or for the broker's default period. Returns the new
+   * expiry time in ms since the Unix epoch.
+   */
   renew(hmac: Uint8Array, options?: CallOptions & { readonly for?: number }): Promise<number>;
-  /** In so many ms from now; now by default. Returns when it expires, ms since 1970. */
+  /**
+   * Expires a token in `in` milliseconds, or immediately by default. Returns the expiry time in ms since the
+   * Unix epoch.
+   */
   expire(hmac: Uint8Array, options?: CallOptions & { readonly in?: number }): Promise<number>;
-  /** Those that may be seen; with `owners` only those that have one of them as owner, requester or renewer. */
+  /**
+   * Lists the tokens that the caller may describe. With `owners`, returns only tokens whose owner, requester
+   * or renewer is in that list.
+   */
   list(options?: CallOptions & { readonly owners?: readonly string[] }): Promise<readonly DelegationToken[]>;
 }
 
@@ -67,7 +83,7 @@ const renewApi = { request: renewDelegationTokenRequest, response: renewDelegati
 const expireApi = { request: expireDelegationTokenRequest, response: expireDelegationTokenResponse };
 const describeApi = { request: describeDelegationTokenRequest, response: describeDelegationTokenResponse };
 const WITH_OWNER = 3;
-/** The broker's default, in times. */
+/** The duration value that selects the broker's default. */
 const BROKER_DEFAULT = -1;
 
 export function tokensAdmin(door: AdminDoor): TokensAdmin {
@@ -97,7 +113,7 @@ export function tokensAdmin(door: AdminDoor): TokensAdmin {
         'expiring a delegation token',
         'controller',
         async (target, request) => {
-          // A negative time is Kafka's "now".
+          // A negative period expires the token immediately.
           const expiryTimePeriodMs = options.in === undefined ? -1 : integerFrom(options.in, 0, '`in` (ms)');
           const message = newExpireDelegationTokenRequest({ hmac, expiryTimePeriodMs });
           const answer = (await door.ask(target, expireApi, message, request)).message;

@@ -1,4 +1,4 @@
-// CreatePartitions: more partitions for topics. There is no way to have fewer.
+// Changes existing topics: adds partitions, deletes topics and deletes records.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -14,15 +14,18 @@ import { oneOrMany, type OneOrMany } from '../core/results.ts';
 
 export interface MorePartitions {
   readonly topic: TopicName;
-  /** How many there are afterwards, not how many are added. Keys of a topic may go to another partition than before. */
+  /** The new total number of partitions. Adding partitions changes the partition that a key maps to. */
   readonly total: number;
-  /** The replicas of each added partition, as broker ids. Default: the broker places them. */
+  /** The broker IDs of the replicas of each new partition. By default, the broker assigns them. */
   readonly assignments?: readonly (readonly number[])[];
 }
 
 const api = { request: createPartitionsRequest, response: createPartitionsResponse };
 
-/** Errors of a topic: INVALID_PARTITIONS (not more than there are), UNKNOWN_TOPIC_OR_PARTITION, INVALID_REPLICA_ASSIGNMENT, REASSIGNMENT_IN_PROGRESS. */
+/**
+ * Per-topic errors: INVALID_PARTITIONS (the total is not an increase), UNKNOWN_TOPIC_OR_PARTITION,
+ * INVALID_REPLICA_ASSIGNMENT, REASSIGNMENT_IN_PROGRESS.
+ */
 export function addPartitions(
   door: AdminDoor,
 ): OneOrMany<MorePartitions, void, CallOptions & { readonly validateOnly?: boolean }, string> {

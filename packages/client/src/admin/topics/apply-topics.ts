@@ -1,4 +1,4 @@
-// Makes topics as declared: reads how they are, plans, and does the plan unless it is a dry run or refused.
+// Reconciles topics with their declarations. It reads the current state, computes a plan and executes it.
 
 import { ErrorCode } from '@moldau/protocol';
 import { clientError } from '../../errors/kafka-error.ts';
@@ -16,13 +16,15 @@ import { describeTopics } from './describe-topics.ts';
 import { topicPlan, type DeclaredTopic, type ExistingTopic, type TopicStep } from './topic-plan.ts';
 
 export interface ApplyOptions extends CallOptions {
-  /** Only says what would be done. */
+  /** Returns the plan without executing it. Defaults to false. */
   readonly dryRun?: boolean;
 }
 
 /**
- * What was done (or would be). With a refused step in it nothing is done and INVALID_ARGUMENT is thrown, unless it is a dry run.
- * @throws KafkaError when a step failed; those before it are done, and the same call goes on from there
+ * Executes the plan and returns its steps. If any step is rejected, throws INVALID_ARGUMENT without changing
+ * anything, unless this is a dry run.
+ *
+ * @throws KafkaError if a step fails. Earlier steps stay applied, and repeating the call resumes from there.
  */
 export async function applyTopics(
   door: AdminDoor,

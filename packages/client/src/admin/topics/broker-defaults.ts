@@ -1,5 +1,5 @@
-// What a new topic gets that does not say how many partitions and replicas it wants. From Kafka 2.4 on (KIP-464) brokers fill that in; before, they
-// refuse it, so the client asks for the settings that they would use and fills it in itself.
+// Broker defaults for the partition count and replication factor. From Kafka 2.4 (KIP-464), brokers apply
+// them. For older brokers, the client reads the configs and fills in the values.
 
 import type { CreatableTopic } from '@moldau/protocol/generated/create-topics.ts';
 import type { RequestOptions } from '../../cluster/cluster.ts';
@@ -15,8 +15,9 @@ export function usesDefaults(topic: CreatableTopic): boolean {
 }
 
 /**
- * The same topics, each with its numbers. The controller's settings count: it is the one that would fill them in.
- * @throws KafkaError UNSUPPORTED_BY_BROKER when its settings may not be read
+ * Fills in the missing values from the configs of the controller.
+ *
+ * @throws KafkaError UNSUPPORTED_BY_BROKER if those configs cannot be read
  */
 export async function withBrokerDefaults(
   door: AdminDoor,

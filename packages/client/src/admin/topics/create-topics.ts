@@ -1,4 +1,4 @@
-// CreateTopics: new topics, with a number of partitions and replicas or with every replica placed by hand.
+// Creates topics, either from a partition count and replication factor or from a manual replica assignment.
 
 import { ErrorCode, isZeroUuid, uuidToString } from '@moldau/protocol';
 import {
@@ -20,40 +20,49 @@ import { usesDefaults, withBrokerDefaults } from './broker-defaults.ts';
 
 export interface NewTopic {
   readonly topic: TopicName;
-  /** Default: the broker's `num.partitions`. */
+  /** Defaults to the broker's `num.partitions`. */
   readonly partitions?: number;
-  /** Default: the broker's `default.replication.factor`. */
+  /** Defaults to the broker's `default.replication.factor`. */
   readonly replicationFactor?: number;
-  /** The replicas of each partition by number, as broker ids, the preferred leader first; instead of the two above. */
+  /**
+   * The broker IDs of the replicas of each partition, with the preferred leader first. Cannot be combined
+   * with `partitions` or `replicationFactor`.
+   */
   readonly assignments?: readonly (readonly number[])[];
-  /** Settings of the topic, as Kafka names them: `{ 'retention.ms': 60_000 }`. */
+  /** Topic configs by their Kafka names, for example `{ 'retention.ms': 60_000 }`. */
   readonly configs?: Readonly<Record<string, ConfigText>>;
 }
 
-/** A setting as the caller has it; sent as text. */
+/** A config value. It is sent as a string. */
 export type ConfigText = string | number | boolean;
 
 export interface CreateTopicsOptions extends CallOptions {
-  /** Only checks whether it could be done. */
+  /** Validates the request without creating the topics. Defaults to false. */
   readonly validateOnly?: boolean;
 }
 
 export interface CreatedTopic {
   readonly name: string;
-  /** undefined before Kafka 2.8, and with `validateOnly`. */
+  /** The topic ID. Undefined before Kafka 2.8 and with `validateOnly`. */
   readonly id: string | undefined;
-  /** -1 where the broker does not say and nothing was asked for: this user may not see the topic's settings. */
+  /**
+   * The number of partitions. It is -1 if the default was used and the caller may not describe the configs of
+   * the topic.
+   */
   readonly partitions: number;
   readonly replicationFactor: number;
 }
 
 const api = { request: createTopicsRequest, response: createTopicsResponse };
-/** The first version in which -1 means the broker's default (KIP-464, Kafka 2.4). */
+/** The first version in which -1 selects the broker's default (KIP-464, Kafka 2.4). */
 const BROKER_DEFAULTS = 4;
 
 /**
- * Errors of a topic: TOPIC_ALREADY_EXISTS (also when an earlier try of this very call made it and its answer was lost), INVALID_TOPIC_EXCEPTION,
- * INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR, INVALID_REPLICA_ASSIGNMENT, INVALID_CONFIG, POLICY_VIOLATION, TOPIC_AUTHORIZATION_FAILED.
+ * Per-topic errors: TOPIC_ALREADY_EXISTS, INVALID_TOPIC_EXCEPTION, INVALID_PARTITIONS,
+ * INVALID_REPLICATION_FACTOR, INVALID_REPLICA_ASSIGNMENT, INVALID_CONFIG, POLICY_VIOLATION,
+ * TOPIC_AUTHORIZATION_FAILED.
+ *
+ * TOPIC_ALREADY_EXISTS also occurs if an earlier attempt of this call succeeded but its response was lost.
  */
 export function createTopics(
   door: AdminDoor,
@@ -86,7 +95,7 @@ export function createTopics(
   });
 }
 
-/** With numbers of partitions and replicas where the broker cannot do without. */
+/** Fills in the defaults if the broker is too old to apply them. */
 async function complete(
   door: AdminDoor,
   target: Target,

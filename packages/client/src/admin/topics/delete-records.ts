@@ -1,4 +1,4 @@
-// DeleteRecords (KIP-107): the records of a partition before an offset are gone; one request for each leader.
+// DeleteRecords (KIP-107) deletes the records before an offset. It is sent to each partition leader.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -17,17 +17,17 @@ import { toLeaders, unknownTopic } from '../core/routes.ts';
 export interface RecordsBefore {
   readonly topic: TopicName;
   readonly partition: number;
-  /** The first record to keep; `end`: none is kept. */
+  /** The offset of the first record to keep, or `end` to delete all records. */
   readonly before: number | 'end';
 }
 
-/** Kafka's mark of the high watermark. */
+/** The offset value that selects the high watermark. */
 const HIGH_WATERMARK = -1;
 const api = { request: deleteRecordsRequest, response: deleteRecordsResponse };
 
 /**
- * Errors of a partition: OFFSET_OUT_OF_RANGE (beyond its end), POLICY_VIOLATION (a compacted topic without `delete`), UNKNOWN_TOPIC_OR_PARTITION,
- * TOPIC_AUTHORIZATION_FAILED.
+ * Per-partition errors: OFFSET_OUT_OF_RANGE (past the end), POLICY_VIOLATION (the cleanup policy lacks
+ * `delete`), UNKNOWN_TOPIC_OR_PARTITION, TOPIC_AUTHORIZATION_FAILED.
  */
 export function deleteRecords(
   door: AdminDoor,

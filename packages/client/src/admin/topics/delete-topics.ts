@@ -1,4 +1,4 @@
-// DeleteTopics, by name or by id (KIP-516).
+// DeleteTopics, by name or by topic ID (KIP-516).
 
 import { ErrorCode, uuidToString, ZERO_UUID } from '@moldau/protocol';
 import {
@@ -15,10 +15,13 @@ import { oneOrMany, type OneOrMany } from '../core/results.ts';
 import type { TopicRef } from './describe-topics.ts';
 
 const api = { request: deleteTopicsRequest, response: deleteTopicsResponse };
-/** The first version with ids (Kafka 2.8). */
+/** The first version with topic IDs (Kafka 2.8). */
 const BY_ID = 6;
 
-/** Errors of a topic: UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, TOPIC_DELETION_DISABLED, TOPIC_AUTHORIZATION_FAILED. */
+/**
+ * Per-topic errors: UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, TOPIC_DELETION_DISABLED,
+ * TOPIC_AUTHORIZATION_FAILED.
+ */
 export function deleteTopics(door: AdminDoor): OneOrMany<TopicRef, void, CallOptions, string> {
   return oneOrMany(async (topics, options = {}) => {
     const items = topics.map((topic) =>

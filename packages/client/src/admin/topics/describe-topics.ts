@@ -1,7 +1,7 @@
-// What topics are made of. Three APIs tell it, and the newest that fits is used:
+// Describes topics with the newest suitable API:
 //
-//   by name   DescribeTopicPartitions (KIP-966, Kafka 3.8) page by page, with eligible leaders; Metadata on older brokers
-//   by id     Metadata version 12 (KIP-516, Kafka 3.1)
+//   by name   DescribeTopicPartitions (KIP-966, Kafka 3.8), which is paginated. Metadata on older brokers
+//   by ID     Metadata version 12 (KIP-516, Kafka 3.1)
 
 import { ErrorCode, isZeroUuid, uuidFromString, uuidToString } from '@moldau/protocol';
 import {
@@ -28,39 +28,39 @@ import type { AdminDoor } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 import { operationsOf, type AclOperation } from '../security/operations.ts';
 
-/** A topic by name, object, or id (22 characters, as Kafka's tools print it). */
+/** A topic name, a topic object, or a topic ID in the 22-character form that Kafka's tools print. */
 export type TopicRef = string | AnyTopic | { readonly id: string };
 
 export interface DescribeTopicsOptions extends CallOptions {
-  /** Partitions in one answer of the broker, at most. Default: the broker's (2,000). */
+  /** The maximum number of partitions per response. Defaults to 2,000. */
   readonly pageSize?: number;
-  /** Asks what this user may do with each topic (KIP-430, Kafka 2.3). */
+  /** Includes the authorized operations of the caller (KIP-430). Requires Kafka 2.3. Defaults to false. */
   readonly authorizedOperations?: boolean;
 }
 
 export interface PartitionDescription {
   readonly partition: number;
-  /** Broker id; -1: none at the moment. */
+  /** The broker ID of the leader, or -1 if there is none. */
   readonly leader: number;
-  /** -1: not known. */
+  /** The leader epoch, or -1 if it is unknown. */
   readonly leaderEpoch: number;
-  /** Broker ids; the first is the preferred leader. */
+  /** The broker IDs of the replicas. The first is the preferred leader. */
   readonly replicas: readonly number[];
   readonly isr: readonly number[];
   readonly offline: readonly number[];
-  /** KIP-966; undefined where the broker does not say. */
+  /** The eligible leader replicas (KIP-966). Undefined if the broker does not report them. */
   readonly eligibleLeaders?: readonly number[] | undefined;
   readonly lastKnownEligibleLeaders?: readonly number[] | undefined;
 }
 
 export interface TopicDescription {
   readonly name: string;
-  /** undefined before Kafka 2.8. */
+  /** The topic ID. Undefined before Kafka 2.8. */
   readonly id: string | undefined;
   readonly internal: boolean;
-  /** By number. */
+  /** The partitions, sorted by partition number. */
   readonly partitions: readonly PartitionDescription[];
-  /** What the asking user may do with it; undefined unless asked for. */
+  /** The operations that the caller may perform on the topic. Undefined unless requested. */
   readonly authorizedOperations?: readonly AclOperation[] | undefined;
 }
 
@@ -70,7 +70,6 @@ const METADATA_BY_ID = 12;
 const METADATA_WITH_OPERATIONS = 8;
 const DEFAULT_PAGE = 2_000;
 
-/** Errors of a topic: UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, TOPIC_AUTHORIZATION_FAILED, INVALID_TOPIC_EXCEPTION. */
 export function describeTopics(
   door: AdminDoor,
 ): OneOrMany<TopicRef, TopicDescription, DescribeTopicsOptions, string> {
@@ -85,7 +84,7 @@ export function describeTopics(
       {
         what: 'describing topics',
         items,
-        // By id and by name are questions of their own: one never fails because of the other.
+        // Names and IDs need different APIs, so they go into separate requests.
         send: async (target, some, request) => {
           const names = some.filter((item) => !item.byId).map((item) => item.text);
           const ids = some.filter((item) => item.byId).map((item) => item.text);
@@ -140,7 +139,7 @@ async function byName(
   return found;
 }
 
-/** A cursor that does not move would be asked for ever. */
+/** Returns the next cursor. Throws if it has not advanced, which would cause an infinite loop. */
 function following(
   before: DescribeTopicPartitionsRequestCursor | null,
   next: DescribeTopicPartitionsRequestCursor | null,
@@ -159,7 +158,7 @@ function following(
   return next;
 }
 
-/** A topic may begin on one page and go on on the next. */
+/** Merges one page into `found`. A topic may span several pages. */
 function addPage(
   door: AdminDoor,
   found: Map<string, Outcome<TopicDescription>>,
@@ -218,7 +217,8 @@ async function metadata(
     allowAutoTopicCreation: false,
     includeTopicAuthorizedOperations,
   });
-  // Before version 4 a broker may make a topic that it is asked about; every broker since 2.1 speaks version 7.
+  // Before version 4, a Metadata request may auto-create the topic. All brokers since Kafka 2.1 support
+  // version 7.
   const minVersion = includeTopicAuthorizedOperations ? METADATA_WITH_OPERATIONS : 4;
   return (await door.ask(target, metadataApi, message, { minVersion, ...request })).message.topics;
 }
@@ -259,7 +259,7 @@ function described(
     id: isZeroUuid(topic.topicId) ? undefined : uuidToString(topic.topicId),
     internal: topic.isInternal,
     partitions: partitions.toSorted((a, b) => a.partition - b.partition),
-    // A newer broker tells it unasked.
+    // Newer brokers return the operations even if they were not requested.
     ...(options.authorizedOperations === true
       ? { authorizedOperations: operationsOf(topic.topicAuthorizedOperations) }
       : {}),

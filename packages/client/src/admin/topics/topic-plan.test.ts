@@ -88,7 +88,7 @@ test('after a plan was done, nothing more is to do', () => {
   );
 });
 
-/** The topic after these steps. */
+/** Returns the topic after applying the steps. */
 function done(
   steps: readonly TopicStep[],
   own: readonly number[][],

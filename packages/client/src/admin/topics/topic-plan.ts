@@ -1,24 +1,23 @@
-// What must be done so that topics are as declared: found by comparing, told as data, and only then done.
+// Compares a topic declaration with the existing topic and returns the steps that reconcile them.
 //
-//   declared ─┐
-//             ├─ topicPlan ─> steps: create | add-partitions | set-config | remove-config | reassign | delete | refused
-//   as it is ─┘
-//
-// Must stay true: a plan never removes data unless the declaration says so: no topic is deleted that is not named with `absent: true`, fewer
-// partitions are refused, settings not named are left alone unless `removeOtherConfigs` is set. A plan of a topic that is as declared is empty.
+// Invariants:
+// - A topic is deleted only if it is declared with `absent: true`.
+// - A lower partition count is rejected.
+// - Undeclared configs are kept unless `removeOtherConfigs` is set.
+// - The plan is empty if the topic matches its declaration.
 
 import type { ConfigText } from './create-topics.ts';
 
 export interface DeclaredTopic {
   readonly topic: string;
-  /** Default: as it is; when new, the broker's default. */
+  /** If omitted, an existing topic keeps its count and a new topic gets the broker's default. */
   readonly partitions?: number;
   readonly replicationFactor?: number;
-  /** A null puts a setting back to its default. */
+  /** Topic configs. Null resets a config to its default. */
   readonly configs?: Readonly<Record<string, ConfigText | null>>;
-  /** Puts settings that are not named back to their defaults. Default: false. */
+  /** Resets all undeclared configs to their defaults. Defaults to false. */
   readonly removeOtherConfigs?: boolean;
-  /** The topic is to be deleted. */
+  /** Deletes the topic if it exists. Defaults to false. */
   readonly absent?: boolean;
 }
 
@@ -52,18 +51,22 @@ export type TopicStep =
       readonly from: readonly number[];
       readonly to: readonly number[];
     }
-  /** Declared, but not to be had: `why` says so. Nothing of the plan is done then. */
+  /** The declaration cannot be satisfied. No step of the plan is executed in that case. */
   | { readonly step: 'refused'; readonly topic: string; readonly why: string };
 
-/** A topic as it is. */
+/** The current state of a topic. */
 export interface ExistingTopic {
-  /** Replicas of each partition, by number. */
+  /** The replicas, indexed by partition. */
   readonly replicas: readonly (readonly number[])[];
-  /** Settings that the topic has of its own. */
+  /** The configs that are set at topic level. */
   readonly configs: ReadonlyMap<string, string | null>;
 }
 
-/** `brokers`: the ids of those that may have replicas. */
+/**
+ * Computes the steps for one topic.
+ *
+ * @param brokers the IDs of the brokers that can host replicas
+ */
 export function topicPlan(
   declared: DeclaredTopic,
   existing: ExistingTopic | undefined,
@@ -115,7 +118,10 @@ function replicaSteps(
   });
 }
 
-/** Keeps the first ones (the leader stays where it is); adds the brokers that have the fewest replicas. */
+/**
+ * Resizes a replica list. It keeps the first replicas, so the preferred leader stays, and adds the brokers
+ * with the fewest replicas.
+ */
 function resized(
   own: readonly number[],
   count: number,

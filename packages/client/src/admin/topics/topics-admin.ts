@@ -1,4 +1,4 @@
-// Everything about topics in one object.
+// The `admin.topics` API.
 
 import { isZeroUuid, uuidToString } from '@moldau/protocol';
 import type { TopicPartition } from '../../record.ts';
@@ -21,41 +21,72 @@ import type { DeclaredTopic, TopicStep } from './topic-plan.ts';
 
 export interface ListedTopic {
   readonly name: string;
-  /** undefined before Kafka 2.8. */
+  /** The topic ID. Undefined before Kafka 2.8. */
   readonly id: string | undefined;
   readonly internal: boolean;
   readonly partitions: number;
-  /** Of its first partition. */
+  /** The number of replicas of the first partition. */
   readonly replicationFactor: number;
 }
 
 export interface TopicsAdmin {
-  /** All topics that may be seen, by name; internal ones only when asked for. */
+  /**
+   * Lists the topics that the caller may describe, sorted by name. Internal topics are included only with
+   * `internal: true`.
+   */
   list(options?: CallOptions & { readonly internal?: boolean }): Promise<readonly ListedTopic[]>;
-  /** Partitions, leaders and replicas, by name or `{ id }`. */
+  /**
+   * Describes the partitions, leaders and replicas of topics, by name or `{ id }`.
+   *
+   * Per-topic errors: UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, TOPIC_AUTHORIZATION_FAILED,
+   * INVALID_TOPIC_EXCEPTION.
+   */
   readonly describe: OneOrMany<TopicRef, TopicDescription, DescribeTopicsOptions, string>;
+  /**
+   * Creates topics. Per-topic errors include TOPIC_ALREADY_EXISTS, INVALID_TOPIC_EXCEPTION, INVALID_CONFIG
+   * and TOPIC_AUTHORIZATION_FAILED.
+   */
   readonly create: OneOrMany<NewTopic | string, CreatedTopic, CreateTopicsOptions, string>;
-  /** Deletes topics with all their records, by name or `{ id }`. */
+  /**
+   * Deletes topics and all their records, by name or `{ id }`.
+   *
+   * Per-topic errors: UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID, TOPIC_DELETION_DISABLED,
+   * TOPIC_AUTHORIZATION_FAILED.
+   */
   readonly delete: OneOrMany<TopicRef, void, CallOptions, string>;
+  /**
+   * Increases the partition count of topics. Fails with INVALID_PARTITIONS if the new total is not higher.
+   */
   readonly addPartitions: OneOrMany<
     MorePartitions,
     void,
     CallOptions & { readonly validateOnly?: boolean },
     string
   >;
-  /** Deletes records before an offset (KIP-107). The value: the first record that is left. */
+  /**
+   * Deletes the records before an offset (KIP-107) and returns the new log start offset.
+   *
+   * Per-partition errors: OFFSET_OUT_OF_RANGE, POLICY_VIOLATION, UNKNOWN_TOPIC_OR_PARTITION,
+   * TOPIC_AUTHORIZATION_FAILED.
+   */
   readonly deleteRecords: OneOrMany<
     RecordsBefore,
     { readonly startOffset: number },
     CallOptions,
     TopicPartition
   >;
-  /** Deletes all records of a topic that are there now; the topic stays, and its offsets go on. */
+  /** Deletes all current records of a topic. The topic remains, and its offsets are not reset. */
   empty(
     topic: TopicName,
     options?: CallOptions,
   ): Promise<Results<TopicPartition, { readonly startOffset: number }>>;
-  /** Makes topics as declared; `dryRun` only says what would be done. Deletes and shrinks nothing unless told to. */
+  /**
+   * Creates or changes topics to match their declarations, and returns the steps taken. With `dryRun`, only
+   * returns the plan. A topic is deleted only if it is declared with `absent: true`.
+   *
+   * @throws KafkaError INVALID_ARGUMENT if a declaration cannot be satisfied, or the error of the step that
+   *   failed
+   */
   apply(declared: readonly DeclaredTopic[], options?: ApplyOptions): Promise<readonly TopicStep[]>;
 }
 

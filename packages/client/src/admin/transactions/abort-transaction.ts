@@ -1,5 +1,5 @@
-// WriteTxnMarkers: ends a transaction that hangs in one partition, which its coordinator knows nothing of any more (KIP-664). A last resort: a
-// transaction that its coordinator knows is ended by the coordinator when its time is over, or by a new producer with its transactional id.
+// Aborts a hanging transaction with WriteTxnMarkers (KIP-664). This is a last resort. If the coordinator
+// still knows the transaction, it aborts it on timeout or when a new producer uses the transactional ID.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -16,7 +16,7 @@ import type { AdminDoor } from '../core/door.ts';
 import { toLeaders } from '../core/routes.ts';
 import { describeProducers } from './describe-producers.ts';
 
-/** Which transaction: by where it begins, or by its producer as `describeProducers` told. */
+/** Identifies a transaction by its start offset, or by the producer that `describeProducers` returned. */
 export type TransactionToAbort = TopicPartition &
   (
     | { readonly startOffset: number }
@@ -26,8 +26,8 @@ export type TransactionToAbort = TopicPartition &
 const api = { request: writeTxnMarkersRequest, response: writeTxnMarkersResponse };
 
 /**
- * @throws KafkaError INVALID_ARGUMENT (no transaction begins there), INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED,
- *   CLUSTER_AUTHORIZATION_FAILED
+ * @throws KafkaError INVALID_ARGUMENT (no transaction starts at that offset), INVALID_PRODUCER_EPOCH,
+ *   TRANSACTION_COORDINATOR_FENCED or CLUSTER_AUTHORIZATION_FAILED
  */
 export async function abortTransaction(
   door: AdminDoor,
@@ -39,7 +39,7 @@ export async function abortTransaction(
   const marker = newWritableTxnMarker({
     producerId: producer.producerId,
     producerEpoch: producer.producerEpoch,
-    // A producer that never had a coordinator's marker has -1 here; Kafka's tool sends 0 then.
+    // The epoch is -1 if the producer has never had a marker. Kafka's tool also sends 0 in that case.
     coordinatorEpoch: Math.max(producer.coordinatorEpoch, 0),
     transactionResult: false,
     topics: [{ name: topic, partitionIndexes: [partition] }],

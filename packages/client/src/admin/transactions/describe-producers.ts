@@ -1,4 +1,4 @@
-// DescribeProducers (KIP-664, Kafka 2.8): who writes to a partition with an id, and since when a transaction is open there.
+// DescribeProducers (KIP-664, Kafka 2.8) returns the producer state of a partition.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -18,22 +18,25 @@ export interface ActiveProducer {
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly lastSequence: number;
-  /** ms since 1970. */
+  /** The timestamp of the last record, in ms since the Unix epoch. */
   readonly lastTimestamp: number;
-  /** -1: not transactional. */
+  /** -1 if the producer is not transactional. */
   readonly coordinatorEpoch: number;
-  /** The first offset of its open transaction; undefined: none is open. */
+  /** The first offset of the open transaction, or undefined if none is open. */
   readonly transactionStart: number | undefined;
 }
 
 const api = { request: describeProducersRequest, response: describeProducersResponse };
 
 export interface DescribeProducersOptions extends CallOptions {
-  /** Which replica is asked what it knows, by its broker. Default: the leader. */
+  /** The ID of the broker whose replica to query. Defaults to the leader. */
   readonly broker?: number;
 }
 
-/** Errors of a partition: UNKNOWN_TOPIC_OR_PARTITION, TOPIC_AUTHORIZATION_FAILED; NOT_LEADER_OR_FOLLOWER when `broker` has no replica of it. */
+/**
+ * Per-partition errors: UNKNOWN_TOPIC_OR_PARTITION, TOPIC_AUTHORIZATION_FAILED, and NOT_LEADER_OR_FOLLOWER if
+ * `broker` has no replica of the partition.
+ */
 export function describeProducers(
   door: AdminDoor,
 ): OneOrMany<TopicPartition, readonly ActiveProducer[], DescribeProducersOptions> {
@@ -64,7 +67,7 @@ export function describeProducers(
             if (one?.errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) return unknownTopic(door, topic);
             if (one?.errorCode !== 0) {
               const errorCode = one?.errorCode ?? ErrorCode.UNKNOWN_SERVER_ERROR;
-              // Another replica than the named one would not be an answer.
+              // Do not retry if the caller chose the broker, because no other replica may be substituted.
               const again = options.broker === undefined ? false : 'never';
               return { errorCode, message: one?.errorMessage ?? null, again };
             }

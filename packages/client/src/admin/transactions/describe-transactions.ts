@@ -19,17 +19,17 @@ export interface TransactionDescription {
   readonly state: string;
   readonly producerId: number;
   readonly producerEpoch: number;
-  /** ms. */
+  /** The transaction timeout in milliseconds. */
   readonly timeout: number;
-  /** ms since 1970; undefined: none is open. */
+  /** The start time of the open transaction in ms since the Unix epoch, or undefined if none is open. */
   readonly startedAt: number | undefined;
-  /** In the open transaction. */
+  /** The partitions in the open transaction. */
   readonly partitions: readonly TopicPartition[];
 }
 
 const api = { request: describeTransactionsRequest, response: describeTransactionsResponse };
 
-/** Errors of a transactional id: TRANSACTIONAL_ID_NOT_FOUND, TRANSACTIONAL_ID_AUTHORIZATION_FAILED. */
+/** Per-ID errors: TRANSACTIONAL_ID_NOT_FOUND, TRANSACTIONAL_ID_AUTHORIZATION_FAILED. */
 export function describeTransactions(
   door: AdminDoor,
 ): OneOrMany<string, TransactionDescription, CallOptions> {

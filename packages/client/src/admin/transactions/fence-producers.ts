@@ -1,5 +1,6 @@
-// InitProducerId on behalf of producers that are to stop (KIP-618; any broker can): their transactional ids get a new epoch, so whoever still uses the old one
-// is fenced, and what it had open is aborted. What Java calls fenceProducers and forceTerminateTransaction.
+// Fences producers with InitProducerId (KIP-618), which works on any broker version. It bumps the epoch of
+// the transactional ID and aborts its open transaction. The Java client calls this fenceProducers and
+// forceTerminateTransaction.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -14,19 +15,22 @@ import type { AdminDoor } from '../core/door.ts';
 import { oneOrMany, type OneOrMany } from '../core/results.ts';
 import { toCoordinators } from '../core/routes.ts';
 
-/** What the transactional id has from now on: whoever wrote with an earlier epoch is fenced. */
+/** The new producer ID and epoch of a transactional ID. Producers with an earlier epoch are fenced. */
 export interface FencedProducer {
   readonly producerId: number;
   readonly producerEpoch: number;
 }
 
 const api = { request: initProducerIdRequest, response: initProducerIdResponse };
-/** ms that a transaction of the id may last, until its next producer says how long. Java's default. */
+/** The transaction timeout to register until the next producer sets its own. Matches the Java default. */
 const TRANSACTION_TIMEOUT = 60_000;
-/** The last version whose meaning is fixed. */
+/** The last stable version of the API. */
 const STABLE = 5;
 
-/** Errors of a transactional id: TRANSACTIONAL_ID_AUTHORIZATION_FAILED, CONCURRENT_TRANSACTIONS (what was open is still being aborted; tried again in time). */
+/**
+ * Per-ID errors: TRANSACTIONAL_ID_AUTHORIZATION_FAILED, and CONCURRENT_TRANSACTIONS if the abort does not
+ * finish within the timeout.
+ */
 export function fenceProducers(door: AdminDoor): OneOrMany<string, FencedProducer, CallOptions> {
   return oneOrMany((ids, options = {}) =>
     askEach<string, FencedProducer>(
@@ -38,7 +42,7 @@ export function fenceProducers(door: AdminDoor): OneOrMany<string, FencedProduce
         moved: (id, errorCode) => {
           if (errorCode === ErrorCode.NOT_COORDINATOR) door.cluster.coordinatorMoved('transaction', id);
         },
-        // A request is about one id.
+        // Each request covers one transactional ID.
         send: (target, some, request) =>
           Promise.all(
             some.map(async (transactionalId) => {

@@ -1,5 +1,5 @@
-// Transactions that nobody will end (KIP-664): open in a partition for longer than any transaction may last, and not known to a coordinator as being open
-// there. They hold back every consumer that reads committed records.
+// Finds hanging transactions (KIP-664). They are open in a partition for longer than the maximum transaction
+// timeout, and no coordinator tracks them for that partition. They block all read_committed consumers.
 
 import type { TopicPartition } from '../../record.ts';
 import { partitionKey } from '../core/arguments.ts';
@@ -14,14 +14,17 @@ export interface HangingTransaction extends TopicPartition {
   readonly producerEpoch: number;
   readonly coordinatorEpoch: number;
   readonly startOffset: number;
-  /** ms since 1970 of the producer's last record there. */
+  /** The timestamp of the last record of the producer in this partition, in ms since the Unix epoch. */
   readonly lastTimestamp: number;
 }
 
 export interface FindHangingOptions extends CallOptions {
-  /** Only these topics. Default: all. */
+  /** The topics to check. Defaults to all. */
   readonly topics?: readonly string[];
-  /** ms without a record after which an open transaction is looked at. Default: 15 minutes, the most a transaction may last, and 5 more. */
+  /**
+   * Checks only transactions without a record for this many milliseconds. Defaults to 20 minutes: the maximum
+   * transaction timeout of 15 minutes plus a margin.
+   */
   readonly olderThan?: number;
 }
 

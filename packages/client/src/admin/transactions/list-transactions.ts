@@ -1,4 +1,7 @@
-// ListTransactions (KIP-664, Kafka 3.0), of every broker: each knows the transactional ids that it coordinates.
+// The `admin.transactions` API (KIP-664).
+//
+// ListTransactions (Kafka 3.0) is sent to every broker, because each reports only the transactional IDs that
+// it coordinates.
 
 import {
   listTransactionsRequest,
@@ -13,18 +16,21 @@ import { askBrokers, brokerIds } from '../core/every-broker.ts';
 export interface ListedTransaction {
   readonly transactionalId: string;
   readonly producerId: number;
-  /** `Ongoing`, `PrepareCommit`, `CompleteCommit`, `Empty`, … */
+  /** For example `Ongoing`, `PrepareCommit`, `CompleteCommit` or `Empty`. */
   readonly state: string;
-  /** Broker id. */
+  /** The broker ID of the coordinator. */
   readonly coordinator: number;
 }
 
 export interface ListTransactionsOptions extends CallOptions {
   readonly states?: readonly string[];
   readonly producerIds?: readonly number[];
-  /** Only those that have been open for longer than this; ms (KIP-994, Kafka 3.8). */
+  /**
+   * Returns only transactions that have been open for more than this many milliseconds (KIP-994). Requires
+   * Kafka 3.8.
+   */
   readonly runningLongerThan?: number;
-  /** Only ids that match this regular expression of RE2 as a whole (KIP-1152, Kafka 4.1). */
+  /** Returns only IDs that fully match this RE2 regular expression (KIP-1152). Requires Kafka 4.1. */
   readonly pattern?: string;
 }
 
@@ -32,7 +38,10 @@ const api = { request: listTransactionsRequest, response: listTransactionsRespon
 const WITH_DURATION = 1;
 const WITH_PATTERN = 2;
 
-/** @throws KafkaError INVALID_ARGUMENT (a state that Kafka does not have), INVALID_REGULAR_EXPRESSION; or a broker did not answer in time */
+/**
+ * @throws KafkaError INVALID_ARGUMENT (unknown state), INVALID_REGULAR_EXPRESSION, or the error of a broker
+ *   that did not respond in time
+ */
 export async function listTransactions(
   door: AdminDoor,
   options: ListTransactionsOptions = {},

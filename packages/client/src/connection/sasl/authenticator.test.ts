@@ -1,4 +1,4 @@
-// Logins against a broker that says what the story says; that real brokers agree is tested in test/client/connection.
+// Tests authentication against a scripted broker. test/client/connection covers real brokers.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -40,7 +40,7 @@ const PLAIN: SaslOptions = { mechanism: 'PLAIN', username: 'alice', password: 's
 interface Story {
   readonly world: World;
   readonly broker: ScriptedBroker;
-  /** What the broker was told in each SaslAuthenticate. */
+  /** The payload of each SaslAuthenticate request. */
   readonly said: string[];
   readonly open: (sasl: SaslOptions) => Promise<KafkaConnection>;
 }
@@ -59,7 +59,7 @@ function story(name: string, body: (story: Story) => Promise<void>): void {
         .listen();
       const { clock, random } = world.scheduler;
       const authenticators = new Map<SaslOptions, Authenticator>();
-      // As in a client: one for all connections.
+      // A client shares one authenticator among all its connections.
       const authenticatorOf = (sasl: SaslOptions): Authenticator => {
         const known = authenticators.get(sasl) ?? new Authenticator(sasl, clock, random, 500);
         authenticators.set(sasl, known);

@@ -1,9 +1,9 @@
-// Logs a connection in: SaslHandshake names the mechanism, SaslAuthenticate carries its messages, and the last answer may tell how long the
-// session lasts (KIP-368).
+// Authenticates a connection with SASL. The last response may carry a session lifetime (KIP-368).
 //
-//   SaslHandshake(mechanism) ──> SaslAuthenticate(first) ──> ... ──> SaslAuthenticate(last) ──> session of `lifetime` ms, or without end
+//   SaslHandshake(mechanism) ──> SaslAuthenticate(first) ──> ... ──> SaslAuthenticate(last) ──> session
 //
-// Must stay true: an error says which mechanism and user, what the broker said, and what to do; it never holds a password or token.
+// Invariants: an error names the mechanism, the user and the broker's message, and has a hint. It never
+// contains a password or token.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -27,9 +27,9 @@ import type { SaslExchange } from './sasl-exchange.ts';
 import type { CustomLogin, OauthToken, SaslOptions } from './sasl-options.ts';
 import { SaltedPasswords, scram } from './scram.ts';
 
-/** No mechanism has more messages; a broker that goes on is not one. */
+/** No known mechanism needs more round trips. */
 const MAX_MESSAGES = 5;
-/** A token is asked for again when less than this is left of it. ms. */
+/** A token is refreshed when it expires within this many ms. */
 const TOKEN_MARGIN = 60_000;
 const MECHANISMS: readonly string[] = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'];
 
@@ -42,7 +42,10 @@ export class Authenticator {
   #token: OauthToken | undefined;
   #asking: Promise<OauthToken> | undefined;
 
-  /** `tokenTimeout`: ms that a token callback may take. @throws KafkaError INVALID_ARGUMENT */
+  /**
+   * @param tokenTimeout timeout of the token callback, in ms
+   * @throws KafkaError INVALID_ARGUMENT if the SASL options are invalid
+   */
   // oxlint-disable-next-line eslint/max-params -- put together in one place
   constructor(options: SaslOptions, clock: Clock, random: Random, tokenTimeout: number) {
     checkOptions(options);
@@ -52,15 +55,17 @@ export class Authenticator {
     this.#random = random;
   }
 
-  /** Why a login takes so long, when it is the application's callback that it waits for. */
+  /** The timeout error to report while the token callback is pending, otherwise undefined. */
   get lateToken(): KafkaError | undefined {
     return this.#asking === undefined ? undefined : lateToken(this.#tokenTimeout);
   }
 
   /**
-   * Logs the connection in.
-   * @returns ms that the session lasts; 0: without end
-   * @throws KafkaError SASL_AUTHENTICATION_FAILED, UNSUPPORTED_SASL_MECHANISM, ILLEGAL_SASL_STATE, PROTOCOL_ERROR, CONNECTION_FAILED
+   * Authenticates the connection.
+   *
+   * @returns the session lifetime in ms, or 0 if the session does not expire
+   * @throws KafkaError SASL_AUTHENTICATION_FAILED, UNSUPPORTED_SASL_MECHANISM, ILLEGAL_SASL_STATE,
+   *   PROTOCOL_ERROR, CONNECTION_FAILED
    */
   async login(connection: KafkaConnection): Promise<number> {
     const { host, port } = connection.options;
@@ -119,12 +124,12 @@ export class Authenticator {
     ) {
       return this.#token;
     }
-    // Connections to several brokers begin at once: one token serves them all.
+    // Concurrent connections share one token request.
     this.#asking ??= this.#withinTime(this.#askForToken(ask)).finally(() => (this.#asking = undefined));
     return this.#asking;
   }
 
-  /** One that does not settle would keep every login waiting; the next login asks anew. */
+  /** Times out the token callback. Otherwise one hung call would block all later connections. */
   #withinTime(asking: Promise<OauthToken>): Promise<OauthToken> {
     return new Promise((resolve, reject) => {
       const timer = this.#clock.setTimer(this.#tokenTimeout, () => reject(lateToken(this.#tokenTimeout)));
@@ -134,11 +139,11 @@ export class Authenticator {
 
   async #askForToken(ask: () => Promise<OauthToken> | OauthToken): Promise<OauthToken> {
     try {
-      // Also one that comes too late for its own login serves those that follow.
+      // A token that arrives after the timeout is still cached for later connections.
       this.#token = await ask();
       return this.#token;
     } catch (cause) {
-      // The place that gives out tokens may be back in a moment.
+      // Retriable, because the identity provider may recover.
       throw clientError(
         'CONNECTION_FAILED',
         `the OAUTHBEARER token callback failed: ${(cause as Error)?.message ?? String(cause)}`,
@@ -188,7 +193,7 @@ export class Authenticator {
     const options = this.#options;
     const who =
       'username' in options ? `user ${options.username}` : 'token' in options ? 'the token' : 'the login';
-    // A token that was refused is not used again.
+    // Do not reuse a rejected token.
     this.#token = undefined;
     const said = message === null || message === '' ? '' : `: ${message}`;
     return brokerError(errorCode, {
@@ -214,7 +219,7 @@ function lateToken(timeout: number): KafkaError {
   );
 }
 
-/** What the application's own code throws is a refused login: that code knows best, and is not asked again and again. */
+/** Wraps a custom mechanism so that its exceptions become non-retriable authentication failures. */
 async function guarded(options: CustomLogin, broker: string): Promise<SaslExchange> {
   const guard = async <T>(call: () => Promise<T> | T): Promise<T> => {
     try {

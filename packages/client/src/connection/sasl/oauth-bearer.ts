@@ -1,7 +1,8 @@
-// SASL OAUTHBEARER (RFC 7628, KIP-255): a token instead of a password, with extensions of Kafka's (KIP-342).
+// SASL/OAUTHBEARER (RFC 7628, KIP-255), with Kafka's extensions (KIP-342).
 //
 //   client: n,,^Aauth=Bearer TOKEN^Akey=value^A^A
-//   broker: nothing: accepted            or JSON with a `status`: refused. The client then says ^A, and the broker ends with an error
+//   broker: an empty message on success, or JSON with a `status` on failure
+//   client: ^A after a failure, to which the broker returns an error
 
 import { clientError } from '../../errors/kafka-error.ts';
 import type { SaslExchange } from './sasl-exchange.ts';
@@ -9,7 +10,7 @@ import type { OauthToken } from './sasl-options.ts';
 
 const SEPARATOR = '\u0001';
 
-/** @throws KafkaError INVALID_ARGUMENT when the token or an extension holds what they may not */
+/** @throws KafkaError INVALID_ARGUMENT if the token or an extension contains invalid characters */
 export function oauthBearer({ value, extensions = {} }: OauthToken): SaslExchange {
   if (typeof value !== 'string' || !/^[-._~+/A-Za-z0-9]+=*$/.test(value)) {
     throw clientError('INVALID_ARGUMENT', 'the OAUTHBEARER token callback gave no bearer token', {

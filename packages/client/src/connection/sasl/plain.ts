@@ -1,4 +1,4 @@
-// SASL PLAIN (RFC 4616): user name and password as they are, so only for TLS or a trusted network.
+// SASL/PLAIN (RFC 4616). It sends the password in clear text, so use it only over TLS or a trusted network.
 
 import type { SaslExchange } from './sasl-exchange.ts';
 

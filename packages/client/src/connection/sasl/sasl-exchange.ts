@@ -1,11 +1,11 @@
-// One login as the client sees it: its first message, and what it says to each message of the broker. No I/O.
-
+/** The client side of one SASL exchange. The connection transports the messages. */
 export interface SaslExchange {
-  /** What the client says first. */
+  /** Returns the client's initial message. */
   first(): Uint8Array;
   /**
-   * What it says to the broker's message; undefined: it has nothing more to say, and is satisfied.
-   * @throws KafkaError when the broker's message cannot be accepted
+   * Returns the reply to a broker message, or undefined if the exchange has completed successfully.
+   *
+   * @throws KafkaError if the broker's message is invalid
    */
   next(challenge: Uint8Array): Promise<Uint8Array | undefined>;
 }

@@ -1,14 +1,17 @@
-// How a client logs in: one of the mechanisms of Kafka that need no native code, or one of the application's own.
+// Public SASL types: options for the built-in mechanisms, and the interface for custom ones.
 
 import type { SaslExchange } from './sasl-exchange.ts';
 
-/** What an OAUTHBEARER token callback gives. */
+/** The result of an OAUTHBEARER token callback. */
 export interface OauthToken {
   /** The token, such as a JWT. */
   readonly value: string;
-  /** When it expires, in ms since 1970. A new one is asked for before; without it, at each login. */
+  /**
+   * Expiry time in milliseconds since the Unix epoch. The token is cached until one minute before then. If
+   * omitted, the callback is called for every authentication.
+   */
   readonly expiresAt?: number;
-  /** Extensions that the broker's validator may ask for (KIP-342). */
+  /** SASL extensions that the broker's validator may require (KIP-342). */
   readonly extensions?: Readonly<Record<string, string>>;
 }
 
@@ -16,21 +19,30 @@ export interface PasswordLogin {
   readonly mechanism: 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512';
   readonly username: string;
   readonly password: string;
-  /** The user name and password are a delegation token's id and HMAC (KIP-48); SCRAM only. */
+  /**
+   * Set to authenticate with a delegation token (KIP-48, SCRAM only). `username` is then the token id and
+   * `password` its HMAC. Default: false.
+   */
   readonly delegationToken?: boolean;
 }
 
 export interface TokenLogin {
   readonly mechanism: 'OAUTHBEARER';
-  /** Asked at each login, also before a session ends (KIP-368). */
+  /**
+   * Returns a token. Called when a connection authenticates or reauthenticates (KIP-368) and no valid token
+   * is cached. Must settle within `connectTimeout`.
+   */
   token(): Promise<OauthToken> | OauthToken;
 }
 
-/** A mechanism of the application's own, such as a cloud's. */
+/** Options for a custom SASL mechanism, such as a cloud provider's. */
 export interface CustomLogin {
-  /** As the brokers call it (`sasl.enabled.mechanisms`). */
+  /** The mechanism name, as listed in the broker's `sasl.enabled.mechanisms`. */
   readonly mechanism: string;
-  /** Begins one login, to `broker` (`host:port`): each connection has one of its own, and another before its session ends (KIP-368). */
+  /**
+   * Starts an exchange with `broker` (`host:port`). Called for each new connection and each reauthentication
+   * (KIP-368).
+   */
   exchange(broker: string): Promise<SaslExchange> | SaslExchange;
 }
 

@@ -1,9 +1,9 @@
-// The messages of SCRAM (RFC 5802): attributes of one letter, between commas.
+// Parses SCRAM server messages (RFC 5802), which are comma-separated one-letter attributes.
 //
-//   server-first:  r=<nonce>,s=<salt>,i=<iterations>          further attributes are allowed behind and mean nothing to us
+//   server-first:  r=<nonce>,s=<salt>,i=<iterations>          extra attributes are ignored
 //   server-final:  v=<signature>   or   e=<error>
 //
-// Must stay true: whatever the broker sends is either understood or refused with an error that says what is wrong with it.
+// Invariants: every input is either parsed or rejected with a PROTOCOL_ERROR that names the problem.
 
 import { clientError, type KafkaError } from '../../errors/kafka-error.ts';
 
@@ -26,14 +26,18 @@ export function parseServerFirst(message: string): ServerFirst {
   return { nonce, salt, iterations: Number(iterations) };
 }
 
-/** The server's signature, or why it refuses. @throws KafkaError PROTOCOL_ERROR */
+/**
+ * Returns the server's signature or its error.
+ *
+ * @throws KafkaError PROTOCOL_ERROR
+ */
 export function parseServerFinal(message: string): { signature: Buffer } | { error: string } {
   const [first] = message.split(',');
   if (first?.startsWith('e=') === true) return { error: first.slice(2) };
   return { signature: base64(attribute('v', first)) };
 }
 
-/** A user name as SCRAM writes it. */
+/** Escapes a user name for SCRAM. */
 export function saslName(name: string): string {
   return name.replaceAll('=', '=3D').replaceAll(',', '=2C');
 }

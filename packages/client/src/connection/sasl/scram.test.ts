@@ -25,7 +25,7 @@ const RFC = {
 const rfc = () =>
   scramWithNonce('sha256', { username: 'user', password: 'pencil' }, RFC.nonce, new SaltedPasswords());
 
-/** The broker's side, written from the RFC. */
+/** The server side, implemented from the RFC. */
 function server(hash: ScramHash, password: string, iterations: number) {
   const salt = Buffer.from('0123456789abcdef');
   const size = hash === 'sha256' ? 32 : 64;

@@ -1,12 +1,16 @@
-// SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802, RFC 7677): both sides prove that they know the password, and it never passes between them.
+// SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802, RFC 7677). Both sides prove that they know the password without
+// sending it.
 //
-//   client-first:  n,,n=<user>,r=<our nonce>
-//   server-first:  r=<our nonce + its own>,s=<salt>,i=<iterations>
+//   client-first:  n,,n=<user>,r=<client nonce>
+//   server-first:  r=<client nonce + server nonce>,s=<salt>,i=<iterations>
 //   client-final:  c=biws,r=<nonce>,p=<proof>
-//   server-final:  v=<signature>           checked: a broker that does not know the password cannot make it
+//   server-final:  v=<signature>           proves that the broker has the credentials
 //
-// Must stay true: a nonce that does not begin with ours, few iterations (a password could then be guessed from what we send), and a wrong
-// signature are refused; so is a number of iterations that would keep this machine busy for long.
+// Invariants: the client rejects
+// - a nonce that does not extend its own;
+// - an iteration count that is low enough to allow brute-forcing the password, or high enough to stall the
+//   client;
+// - a wrong server signature.
 
 import type * as Crypto from 'node:crypto';
 import { promisify } from 'node:util';
@@ -17,14 +21,14 @@ import { clientError } from '../../errors/kafka-error.ts';
 import type { SaslExchange } from './sasl-exchange.ts';
 import { parseServerFinal, parseServerFirst, saslName, type ServerFirst } from './scram-message.ts';
 
-/** Loaded by the first login of this kind: most clients have none, and it takes 3 MB of memory. */
+/** Loaded lazily, because it uses 3 MB and most clients do not need it. */
 const crypto = (): typeof Crypto => process.getBuiltinModule('node:crypto');
 
 export type ScramHash = 'sha256' | 'sha512';
 
-/** What RFC 7677 and Kafka ask for at least. */
+/** The minimum required by RFC 7677 and Kafka. */
 const MIN_ITERATIONS = 4_096;
-/** About a second of work; Kafka stores at most 16,384. */
+/** About one second of work. Kafka allows at most 16,384. */
 const MAX_ITERATIONS = 1_000_000;
 const NONCE_BYTES = 24;
 /** `n,,` in base64: no channel binding. */
@@ -36,7 +40,7 @@ export interface ScramOptions {
   readonly delegationToken?: boolean | undefined;
 }
 
-/** Salted passwords that were worked out: a connection to each broker would cost as much again. */
+/** Caches salted passwords, so that PBKDF2 does not run again for every connection. */
 export class SaltedPasswords {
   readonly #known = new Map<string, Promise<Buffer>>();
 
@@ -44,7 +48,7 @@ export class SaltedPasswords {
     const key = `${hash} ${iterations} ${salt.toString('base64')}`;
     let salted = this.#known.get(key);
     if (salted === undefined) {
-      // Of one user and a few changes of his password; more would be a broker that plays with us.
+      // One user needs only a few entries. The limit guards against a malicious broker.
       if (this.#known.size >= 16) this.#known.clear();
       salted = promisify(crypto().pbkdf2)(password, salt, iterations, hash === 'sha256' ? 32 : 64, hash);
       this.#known.set(key, salted);
@@ -53,7 +57,7 @@ export class SaltedPasswords {
   }
 }
 
-/** @param passwords of this one password */
+/** @param passwords a cache that is used only for this password */
 export function scram(
   hash: ScramHash,
   { username, password, delegationToken }: ScramOptions,
@@ -63,7 +67,7 @@ export function scram(
   return scramWithNonce(hash, { username, password, delegationToken }, nonceOf(random), passwords);
 }
 
-/** With a given nonce: for the vectors of the RFCs. */
+/** Like `scram()` with a fixed nonce, for the RFC test vectors. */
 export function scramWithNonce(
   hash: ScramHash,
   { username, password, delegationToken = false }: ScramOptions,

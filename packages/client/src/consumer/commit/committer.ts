@@ -1,8 +1,10 @@
-// Commits what is done: at an interval, when asked, before partitions are given up, and at the end. One commit at a time, so that an older
-// offset never lands behind a newer one.
+// Commits processed offsets: periodically, on request, before revocation and on close.
 //
-// Must stay true: only what was done is committed, and nothing of a partition that was taken away; what failed is tried again with the next
-// commit; the application hears of a failed automatic commit through `status`, of its own commits by their promise.
+// Invariants:
+// - Commits are serialized, so an older offset never overwrites a newer one.
+// - Only processed offsets of assigned partitions are committed.
+// - Failed offsets are included in the next commit.
+// - An auto-commit failure appears in `status`. An explicit commit rejects its promise.
 
 import { uuidEquals } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
@@ -16,10 +18,10 @@ import type { OffsetStore } from '../group/offsets/offset-store.ts';
 export interface CommitterOptions {
   readonly cluster: Cluster;
   readonly offsets: OffsetStore | undefined;
-  /** undefined: no automatic commits. */
+  /** Auto-commit interval in ms, or undefined if it is disabled. */
   readonly interval: number | undefined;
   readonly partitions: ReadonlyMap<string, AssignedPartition>;
-  /** Called before what is done is looked at: loops tell how far they are. */
+  /** Makes loops report their progress before a commit. */
   readonly report: () => void;
 }
 
@@ -27,18 +29,18 @@ export class Committer {
   readonly #options: CommitterOptions;
   #timer: Timer | undefined;
   #last: Promise<void> = Promise.resolve();
-  /** Somebody else commits. */
+  /** Number of callers that have suspended auto-commit. */
   #suspended = 0;
-  /** Resolves when nobody else commits any more; undefined: nobody does. */
+  /** Resolved when auto-commit resumes. Undefined while it is not suspended. */
   #givenBack: PromiseWithResolvers<void> | undefined;
-  /** Why the last automatic commit failed; undefined: it did not. */
+  /** The error of the last auto-commit, or undefined if it succeeded. */
   trouble: KafkaError | undefined;
 
   constructor(options: CommitterOptions) {
     this.#options = options;
   }
 
-  /** Automatic commits begin. */
+  /** Starts periodic commits. */
   start(): void {
     const { cluster, interval, offsets } = this.#options;
     if (interval === undefined || offsets === undefined) return;
@@ -63,7 +65,7 @@ export class Committer {
     return interval !== undefined && offsets !== undefined && this.#suspended === 0;
   }
 
-  /** Nothing is committed automatically until the returned function is called. Resolves when the commit that is under way has ended. */
+  /** Suspends auto-commit until the returned function is called. Waits for any in-flight commit. */
   async suspend(): Promise<() => void> {
     this.#suspended++;
     this.#givenBack ??= Promise.withResolvers<void>();
@@ -78,12 +80,16 @@ export class Committer {
     };
   }
 
-  /** Resolves when whoever took over the commits has ended; undefined: nobody has taken them over. */
+  /** Resolves when auto-commit resumes. Undefined while it is not suspended. */
   get givenBack(): Promise<void> | undefined {
     return this.#givenBack?.promise;
   }
 
-  /** Commits what is done of `only`, or of all. @throws KafkaError */
+  /**
+   * Commits the processed offsets of `only` (default: all partitions).
+   *
+   * @throws KafkaError
+   */
   commitDone(only: readonly AssignedPartition[] | undefined, signal?: AbortSignal): Promise<void> {
     return this.#inTurn(async () => {
       this.#options.report();
@@ -101,7 +107,11 @@ export class Committer {
     });
   }
 
-  /** Commits these. @throws KafkaError */
+  /**
+   * Commits the given offsets.
+   *
+   * @throws KafkaError
+   */
   commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal): Promise<void> {
     return this.#inTurn(() => this.#send(offsets, signal));
   }
@@ -116,7 +126,9 @@ export class Committer {
     await store.commit(offsets, signal);
   }
 
-  /** Not when its topic was deleted: the commit might land on one that is made anew under the same name, and pass over its first records. */
+  /**
+   * Never commit for a deleted topic. The offset could apply to a recreated topic and skip its first records.
+   */
   #isThere({ topic, topicId }: AssignedPartition): boolean {
     if (topicId === undefined) return true;
     const known = this.#options.cluster.image.topics.get(topic);

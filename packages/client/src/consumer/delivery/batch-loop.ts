@@ -1,5 +1,5 @@
-// `for await (const batch of consumer.batches())`: records of one partition at a time. A batch counts as processed when the next one is asked
-// for; a loop that ends leaves the last batch unprocessed, and the next loop begins with it.
+// The iterator behind `consumer.batches()`. A batch counts as processed when the next one is requested. If
+// the loop exits, its last batch is redelivered.
 
 import { aborted } from '../../errors/kafka-error.ts';
 import type { ConsumerRecord } from '../../record.ts';
@@ -7,7 +7,7 @@ import type { Taken } from './buffered-source.ts';
 import type { Delivery } from './delivery.ts';
 import type { LoopOptions } from './record-loop.ts';
 
-/** Consecutive records of one partition. Of several topics: a union that `topic` tells apart, as records are. */
+/** Consecutive records of one partition. For several topics it is a union discriminated by `topic`. */
 export type RecordBatch<R extends ConsumerRecord = ConsumerRecord> = R extends ConsumerRecord
   ? BatchOfTopic<R>
   : never;
@@ -15,13 +15,13 @@ export type RecordBatch<R extends ConsumerRecord = ConsumerRecord> = R extends C
 interface BatchOfTopic<R extends ConsumerRecord> {
   readonly topic: R['topic'];
   readonly partition: number;
-  /** One at least. */
+  /** The records. Never empty. */
   readonly records: readonly R[];
-  /** Behind the last record and whatever follows it that is no record (transaction markers). */
+  /** The offset after the last record and any transaction markers that follow it. */
   readonly nextOffset: number;
-  /** Of the partition when the records were fetched. */
+  /** The partition's high watermark at fetch time. */
   readonly highWatermark: number;
-  /** Aborted when the partition is taken away, or its position moved (a seek): the batch counts no more. */
+  /** Aborted on revocation or seek. The batch is then no longer committed. */
   readonly signal: AbortSignal;
 }
 
@@ -55,7 +55,7 @@ export class BatchLoop implements AsyncIterableIterator<RecordBatch, undefined> 
       if (signal?.aborted === true) throw aborted(signal, 'waiting for records');
       taken = delivery.takeNow(this.#max) ?? (await delivery.take(this.#max, signal));
     } finally {
-      // `for await` does not call `return` of an iterator that failed.
+      // `for await` does not call `return()` after `next()` rejects.
       if (taken === undefined) await this.return();
     }
     if (taken === undefined) return DONE;

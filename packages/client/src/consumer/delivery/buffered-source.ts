@@ -1,9 +1,10 @@
-// The consumer's partitions as a RecordSource: whose turn it is, who waits for records, what is done.
+// Implements RecordSource over the partition buffers. Readable partitions wait in a round-robin queue. A poll
+// reads one slice from the first partition and requeues it if it has more.
 //
-//   queue of partitions with something to read ──take──> one slice of the first; back to the end of the queue if there is more
-//
-// Must stay true: a partition with something to read is in the queue whenever it may be taken from; a waiter is never left waiting while
-// the queue is not empty; after `fail` every take throws that error, after `close` every take gives undefined.
+// Invariants:
+// - Every pollable partition is in the queue.
+// - No reader keeps waiting while the queue is not empty.
+// - After `fail()` every poll throws that error. After `close()` every poll returns undefined.
 
 import { aborted, clientError, type KafkaError } from '../../errors/kafka-error.ts';
 import type { AssignedPartition } from '../assigned-partition.ts';
@@ -20,17 +21,17 @@ import type {
 import type { ConsumerRecord } from '../../record.ts';
 
 export interface SourceHooks {
-  /** A buffer was read: it may have room now. */
+  /** Called after a buffer was read, which may allow another fetch. */
   drained(partition: AssignedPartition): void;
-  /** Somebody waits for records from now on. */
+  /** Called when a reader starts waiting for records. */
   waiting(): void;
-  /** Commits everything that is done. */
+  /** Commits all processed offsets. */
   commit(signal: AbortSignal | undefined): Promise<void>;
-  /** Nothing is committed automatically until the function is called that this resolves to. */
+  /** Suspends auto-commit. Resolves with a function that resumes it. */
   suspendCommits(): Promise<() => void>;
-  /** The position was moved and has to be fetched from. */
+  /** Called after a position change, to trigger a fetch. */
   moved(): void;
-  /** Whether a record that was refused by its serde is passed over. */
+  /** Returns whether to skip a record that failed deserialization. */
   skips(error: DeserializationError): boolean;
 }
 
@@ -41,7 +42,7 @@ interface Waiter {
   readonly settle: () => void;
 }
 
-/** Taken records with what their partition is inside the consumer. */
+/** `FetchedRecords` with the internal state needed to return records to the buffer. */
 export interface Taken extends TakenRecords {
   readonly partition: OwnedPosition;
   readonly read: ReadRecords;
@@ -70,14 +71,14 @@ export class BufferedSource implements RecordSource {
     return this.#failure;
   }
 
-  /** The partition may have something to take now. */
+  /** Queues the partition if it is pollable. */
   offer(partition: AssignedPartition): void {
     if (!partition.takeable) return;
     if (!partition.queued) {
       partition.queued = true;
       this.#queue.push(partition);
     }
-    // Also when it was in the queue already: who waits for one partition takes from it past the queue.
+    // Wake waiters even if it was already queued, because single-partition readers bypass the queue.
     this.#wake();
   }
 
@@ -85,7 +86,7 @@ export class BufferedSource implements RecordSource {
     return this.takeOf(undefined, maxRecords, signal);
   }
 
-  /** `take` of one partition only; undefined too when the partition was taken away. */
+  /** Like `poll()`, optionally for one partition. Also returns undefined if that partition is revoked. */
   async takeOf(
     only: AssignedPartition | undefined,
     maxRecords: number,
@@ -200,7 +201,7 @@ export class BufferedSource implements RecordSource {
     this.#hooks.drained(own);
   }
 
-  /** These are to be given up: resolves when nothing of them is in work any more, or time is over. */
+  /** Resolves when the partitions' records are no longer being processed, or at the deadline. */
   async revoking(partitions: readonly AssignedPartition[], deadline: AbortSignal): Promise<void> {
     const owned = partitions.map((partition) => partition.owned);
     await Promise.allSettled([...this.#revokeListeners].map(async (listener) => listener(owned, deadline)));
@@ -213,7 +214,7 @@ export class BufferedSource implements RecordSource {
     return false;
   }
 
-  /** Partitions were taken away, or came: whoever waits for one of them looks again. */
+  /** Wakes all waiters after an assignment change. */
   changed(): void {
     this.#wakeAll();
   }
@@ -245,7 +246,8 @@ export class BufferedSource implements RecordSource {
         if (error instanceof DeserializationError && this.#hooks.skips(error)) {
           const inWork = partition.inWork;
           const next = partition.skip(error);
-          // With nothing before it in work it is done; else it is with what follows.
+          // If earlier records are still in progress, the skipped one is marked done together with later
+          // ones.
           if (next !== undefined && !inWork) partition.done(next);
           if (next !== undefined) continue;
         }
@@ -260,7 +262,7 @@ export class BufferedSource implements RecordSource {
     }
   }
 
-  /** undefined: it was taken away, or its position moved since, and what is said of it counts no more. */
+  /** Returns the partition of a handle, or undefined if the handle is no longer valid. */
   #own(partition: OwnedPartition): AssignedPartition | undefined {
     return partition instanceof OwnedPosition && partition.counts ? partition.of : undefined;
   }
@@ -281,7 +283,7 @@ export class BufferedSource implements RecordSource {
     });
   }
 
-  /** All that may take something now: one that does not (its signal is aborted) must not keep the others waiting. */
+  /** Wakes every eligible waiter, because the first one may have been aborted and take nothing. */
   #wake(): void {
     if (this.#waiters.size === 0) return;
     for (const waiter of this.#waiters) {

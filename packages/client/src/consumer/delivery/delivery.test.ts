@@ -1,4 +1,4 @@
-// What loops hand out, and what is committed of it: over a scripted broker that keeps the group's offsets.
+// Tests what loops deliver and commit, against a scripted broker that stores the group's offsets.
 
 import assert from 'node:assert/strict';
 import { describe } from 'node:test';
@@ -19,7 +19,7 @@ import { FETCH, hasNews, type ScriptedPartition } from '../../testing/scripted-c
 import type { Consumer } from '../consumer-api.ts';
 import { createConsumer } from '../consumer.ts';
 
-/** Values until `until` is in hand, where the loop is left by `break`. */
+/** Reads values and breaks out of the loop at `until`. */
 async function read(consumer: Consumer, until: string, then: () => void = () => {}): Promise<string> {
   const values: string[] = [];
   for await (const { value } of consumer) {
@@ -128,7 +128,7 @@ void describe('a run that has ended', () => {
     const over = new AbortController();
     const run = consumer.run({
       signal: over.signal,
-      // With one record in work the partition is on hold.
+      // One record in progress is enough to put the partition on hold.
       maxRecordsOfPartition: 1,
       handler: () => over.abort(),
     });
@@ -186,7 +186,10 @@ void describe('a log that is cut under a loop', () => {
 });
 
 void describe('transactions', () => {
-  /** Of producer 7: aborted a, b; of producer 8: committed c, before the marker of 7; d of nobody. */
+  /**
+   * Producer 7 aborts a and b, then commits e. Producer 8 commits c, which precedes that abort marker. d is
+   * not transactional.
+   */
   function write(partition: ScriptedPartition): void {
     const batch = (producerId: number, ...values: string[]): Uint8Array =>
       buildBatch({
@@ -212,7 +215,8 @@ void describe('transactions', () => {
     { isolation: 'read_committed', seen: 'c e d' },
     { isolation: 'read_uncommitted', seen: 'a c b e d' },
   ] as const) {
-    // Fetched whole, and one batch a fetch, so that each answer tells the aborted transactions in its range anew.
+    // Fetch everything in one response, and also one batch per response, so that the aborted transaction is
+    // listed repeatedly.
     for (const batches of [Infinity, 1]) {
       story(
         `${isolation}, ${batches} batches a fetch: ${seen}`,
@@ -240,7 +244,7 @@ void describe('transactions', () => {
           })();
           await world.sleep(2_000);
           assert.equal(values.join(' '), seen);
-          // Behind the marker, so that there is no lag where there is nothing to read.
+          // The commit includes the final marker, so the group shows no lag.
           assert.equal(commits.at(-1), 8);
           await consumer.close();
         },

@@ -1,11 +1,12 @@
-// What the loops of one consumer have in common: one taken slice at a time, of which a part has been handed out, and which may be interrupted.
+// Tracks a loop's progress through one polled slice of records.
 //
-//     taken slice    r0 r1 r2 │ r3 │ r4 r5 r6
-//                    processed  in    not handed out
-//                               hand
+//     slice    r0 r1 r2 │   r3    │ r4 r5 r6
+//              processed  current   undelivered
 //
-// Must stay true: a record is processed when the next one is asked for, not before; what was not handed out goes back when the partition is paused,
-// given up, or the loop ends; a partition that is given up is waited for only while a record of it is in hand.
+// Invariants:
+// - A record counts as processed only when the next one is requested.
+// - Undelivered records return to the buffer when the partition is paused or revoked, or when the loop ends.
+// - A revocation waits only while the application holds a record of that partition.
 
 import type { AssignedPartition } from '../assigned-partition.ts';
 import type { TopicPartition } from '../../record.ts';
@@ -20,12 +21,12 @@ export class Delivery {
   readonly #source: BufferedSource;
   readonly #only: AssignedPartition | undefined;
   #taken: Taken | undefined;
-  /** Of `#taken`, what may still be handed out, and how many of it have been. */
+  /** The deliverable records of `#slice`. `deliveredCount` of them have been delivered. */
   records: readonly FetchedRecord[] = NONE;
   given = 0;
-  /** Behind what is in hand, when the slice was interrupted. */
+  /** The offset after the current record, if the slice was interrupted. */
   #interruptedAt: number | undefined;
-  /** The whole slice is in hand, not one record of it. */
+  /** Whether the slice was delivered as one batch. */
   #whole = false;
   #freed: (() => void)[] = [];
   #over = false;
@@ -41,7 +42,7 @@ export class Delivery {
     return this.#taken;
   }
 
-  /** Everything in hand counts as processed. */
+  /** Marks the delivered records as processed. */
   finish(): void {
     const taken = this.#taken;
     if (taken !== undefined) {
@@ -51,7 +52,7 @@ export class Delivery {
     this.#clear();
   }
 
-  /** The next slice, when there is one at once. */
+  /** Returns the next slice if one is buffered. */
   takeNow(max: number): Taken | undefined {
     if (this.#only !== undefined || this.#over) return undefined;
     return this.#begin(this.#source.takeNow(max));
@@ -60,18 +61,18 @@ export class Delivery {
   async take(max: number, signal: AbortSignal | undefined): Promise<Taken | undefined> {
     while (!this.#over) {
       const taken = await this.#source.takeOf(this.#only, max, signal);
-      // It was under way to here for a moment in which nobody could interrupt it.
+      // The partition may have been paused or revoked while the promise was resolving.
       if (taken === undefined || this.#counts(taken)) return this.#begin(taken);
     }
     return undefined;
   }
 
-  /** The whole slice has been handed out. */
+  /** Records that the slice was delivered as one batch. */
   handedOut(): void {
     this.#whole = true;
   }
 
-  /** Tells the source how far processing has come within the slice: the records before the one in hand. */
+  /** Marks the records before the current one as processed. */
   report(): void {
     if (this.#whole) return;
     const inHand = this.given > 0 ? this.records[this.given - 1] : undefined;
@@ -79,7 +80,7 @@ export class Delivery {
       this.#source.done(this.#taken.partition, inHand.offset);
   }
 
-  /** The next offset to be handed out of this partition, when it is the one that is handed out. */
+  /** Returns the next offset to deliver if the slice belongs to this partition. */
   nextOf(at: TopicPartition): number | undefined {
     const taken = this.#taken;
     if (taken?.partition.topic !== at.topic || taken.partition.partition !== at.partition || this.#whole) {
@@ -88,7 +89,7 @@ export class Delivery {
     return this.records[this.given]?.offset;
   }
 
-  /** What was not handed out of this partition goes back to its buffer. */
+  /** Returns this partition's undelivered records to its buffer. */
   interrupt(partition: AssignedPartition): void {
     const taken = this.#taken;
     if (taken?.partition.of !== partition || this.#interruptedAt !== undefined || this.#whole) return;
@@ -105,7 +106,7 @@ export class Delivery {
     }
   }
 
-  /** The loop ends: what is in hand has not been processed. Nothing is taken any more. */
+  /** Ends the loop. The current record stays unprocessed. */
   end(): void {
     this.#over = true;
     const taken = this.#taken;
@@ -123,7 +124,7 @@ export class Delivery {
     this.#stop();
   }
 
-  /** Whether what was taken may be handed out. Else what is still good of it goes back. */
+  /** Returns whether the slice may be delivered. If not, its valid records go back to the buffer. */
   #counts(taken: Taken): boolean {
     if (!taken.partition.counts) return false;
     const { paused, revoking } = taken.partition.of;
@@ -160,7 +161,7 @@ export class Delivery {
 
   async #revoked(partitions: readonly OwnedPartition[], deadline: AbortSignal): Promise<void> {
     const partition = this.#taken?.partition.of;
-    // Also when its position was moved since: whoever gets it must not read again what is still in hand here.
+    // Wait even after a seek, so that the next owner does not process the current record concurrently.
     if (partition === undefined || !partitions.some((owned) => isOf(owned, partition))) return;
     this.interrupt(partition);
     if (this.#taken === undefined || deadline.aborted) return;

@@ -1,4 +1,4 @@
-// `consumer.partitionStreams()`: a stream for each partition as it comes, each read at its own pace.
+// The iterator behind `consumer.partitionStreams()`. It yields one independent stream per assigned partition.
 
 import type { ConsumerRecord } from '../../record.ts';
 import type { AssignedPartition } from '../assigned-partition.ts';

@@ -1,21 +1,22 @@
-// `for await (const record of consumer)`: an iterator by hand, since a generator would cost three times as much a record.
+// The iterators behind `for await (const record of consumer)` and `consumer.batches()`. They are hand-written
+// because an async generator costs three times as much per record.
 //
-// A record counts as processed when the next one is asked for. A loop that ends (break, throw) leaves the last record unprocessed: the next
-// loop begins with it.
+// A record counts as processed when the next one is requested. If the loop exits, its last record is
+// redelivered.
 
 import { aborted } from '../../errors/kafka-error.ts';
 import { processChannel, type ProcessContext } from '../../diagnostics/channels.ts';
 import type { FetchedRecord } from '../fetch/fetched-record.ts';
 import type { Delivery } from './delivery.ts';
 
-/** How many records are decoded at once. More is not faster. */
+/** Number of records decoded per poll. Larger values are not faster. */
 const SLICE = 256;
 
 export interface LoopOptions {
   readonly signal: AbortSignal | undefined;
   readonly clientId: string;
   readonly group: string | undefined;
-  /** The loop is over, for whatever reason. */
+  /** Called when the loop ends for any reason. */
   readonly ended: () => void;
 }
 
@@ -82,7 +83,7 @@ export class RecordLoop implements AsyncIterableIterator<FetchedRecord, undefine
     try {
       more = (await this.#delivery.take(SLICE, this.#options.signal)) !== undefined;
     } finally {
-      // `for await` does not call `return` of an iterator that failed.
+      // `for await` does not call `return()` after `next()` rejects.
       if (!more) this.#end();
     }
     return more ? this.next() : DONE;
@@ -97,7 +98,7 @@ export class RecordLoop implements AsyncIterableIterator<FetchedRecord, undefine
     this.#options.ended();
   }
 
-  /** Nothing more is handed out of the slice: the caller would otherwise have to process all of it first. */
+  /** Drops the rest of the slice on abort, so that the loop stops without processing it. */
   readonly #interrupt = (): void => {
     const partition = this.#delivery.taken?.partition.of;
     if (partition !== undefined) this.#delivery.interrupt(partition);

@@ -1,11 +1,11 @@
-// Which batches of one fetched part belong to transactions that were aborted (read_committed only). The broker sends, with the records, the
-// transactions that were aborted in their range; a batch is left out while its producer's aborted transaction is open:
-//
+// Filters out batches of aborted transactions for `read_committed`. A fetch response lists the aborted
+// transactions in its range. A producer's batches are skipped from the transaction's first offset up to its
+// abort marker.
 //   aborted: (P, first offset 4)      offsets   1 P   4 P   6 Q   7 P   9 marker abort P   11 P
 //                                     kept      yes   no    yes   no    (never a record)    yes
 //
-// Must stay true: batches are shown in order of their offsets, markers too; records of a committed or non-transactional batch are never
-// left out.
+// Invariants: the caller passes batches, including markers, in offset order. Committed and non-transactional
+// batches are never skipped.
 
 import { readEndTransactionMarker, type RecordCursor } from '@moldau/protocol/records/index.ts';
 
@@ -15,7 +15,7 @@ export interface AbortedTransaction {
 }
 
 export class AbortedTransactions {
-  /** By first offset. */
+  /** Sorted by first offset. */
   readonly #waiting: AbortedTransaction[];
   #next = 0;
   readonly #open = new Set<number>();
@@ -24,13 +24,17 @@ export class AbortedTransactions {
     this.#waiting = aborted.toSorted((a, b) => a.firstOffset - b.firstOffset);
   }
 
-  /** Whether the records of this transactional batch are to be left out. */
+  /** Returns whether this transactional batch was aborted. */
   leavesOut(producerId: number, lastOffset: number): boolean {
     this.#openUpTo(lastOffset);
     return this.#open.has(producerId);
   }
 
-  /** A control batch: `cursor` stands before its record. @throws RecordError */
+  /**
+   * Processes a control batch. `cursor` must be positioned before its record.
+   *
+   * @throws RecordError
+   */
   marker(producerId: number, lastOffset: number, cursor: RecordCursor): void {
     this.#openUpTo(lastOffset);
     if (!this.#open.has(producerId) || !cursor.next()) return;

@@ -1,4 +1,4 @@
-// How much a Fetch answer held: bytes of batches, and records by the headers of the batches.
+// Measures a Fetch response from its batch headers, without decoding records.
 
 import type { FetchResponse } from '@moldau/protocol/generated/fetch.ts';
 import { inOnePiece } from '@moldau/protocol/records/record-pieces.ts';
@@ -6,7 +6,7 @@ import { inOnePiece } from '@moldau/protocol/records/record-pieces.ts';
 import { countRecords } from './record-count.ts';
 
 export interface AnswerSize {
-  /** As they came over the network, compressed or not. */
+  /** Size of the batches on the wire, before decompression. */
   readonly bytes: number;
   readonly records: number;
 }

@@ -1,11 +1,13 @@
-// From the bytes of a fetched batch to a cursor over its records: checked, decompressed, and counted while what was decompressed is alive.
+// Validates and decompresses fetched batches and returns a cursor over their records.
 //
-//   open(at) ──not compressed, or small──> cursor
-//       │                                    ^
-//       └──large──> off the event loop ──────┘   `ready` is called; `openAhead` begins this for the batch behind the one that is read
+//   open(at) ──uncompressed or small──> cursor
+//       │                                 ^
+//       └──large──> async decompression ──┘   then `onReadable`; `prefetch` starts this for the next batch
 //
-// Must stay true: one batch at most is being decompressed or waits decompressed; what comes back after a `reset` is not taken for one of the new parts; what was
-// decompressed is counted against the budget until its records are done.
+// Invariants:
+// - At most one batch is being decompressed or is waiting to be opened.
+// - A decompression that finishes after `reset()` is discarded.
+// - Decompressed bytes count against the budget until their records are processed.
 
 import { decompress, decompressAsync } from '@moldau/protocol/compression/compression.ts';
 import {
@@ -21,19 +23,19 @@ import {
 
 import type { ByteBudget } from './byte-budget.ts';
 
-/** Compressed batches from this size on are decompressed off the event loop, in bytes. */
+/** Compressed batches of at least this size are decompressed off the event loop. */
 const DECOMPRESS_ASYNC_FROM = 64 * 1024;
 
 export interface BatchOpeningOptions {
   readonly budget: ByteBudget;
   readonly checkCrcs: boolean;
-  /** Of one batch, in bytes. */
+  /** Maximum decompressed size of one batch, in bytes. */
   readonly maxDecompressedSize: number;
-  /** A batch that was being decompressed can be opened now. */
+  /** Called when an asynchronous decompression finishes. */
   readonly ready: () => void;
 }
 
-/** Where the batches lie; which object it is tells one fetched part from another. */
+/** A fetched chunk of batches. Chunks are compared by object identity. */
 export interface BatchBytes {
   readonly bytes: Uint8Array;
 }
@@ -41,7 +43,7 @@ export interface BatchBytes {
 interface Ahead {
   readonly part: BatchBytes;
   readonly at: number;
-  /** undefined: being decompressed. */
+  /** Undefined while decompression is in progress. */
   cursor: RecordCursor | undefined;
   failure: unknown;
 }
@@ -49,7 +51,7 @@ interface Ahead {
 export class BatchOpening {
   readonly #options: BatchOpeningOptions;
   #ahead: Ahead | undefined;
-  /** Decompressed batches that are not done, in order. */
+  /** Decompressed batches that are not yet processed, in offset order. */
   #decompressed: { readonly nextOffset: number; readonly size: number }[] = [];
 
   constructor(options: BatchOpeningOptions) {
@@ -62,19 +64,19 @@ export class BatchOpening {
     this.#ahead = undefined;
   }
 
-  /** Everything before `offset` has been processed. */
+  /** Releases the batches before `offset`, which have been processed. */
   done(offset: number): void {
     while (this.#decompressed.length > 0 && this.#decompressed[0]!.nextOffset <= offset) {
       this.#options.budget.giveBack(this.#decompressed.shift()!.size);
     }
   }
 
-  /** Whether this batch was checked, and is decompressed or about to be. */
+  /** Whether this batch was already validated and its decompression has started. */
   isAhead(part: BatchBytes, at: number): boolean {
     return this.#ahead?.part === part && this.#ahead.at === at;
   }
 
-  /** Whether `open` would give no cursor and not throw either: the batch is still being decompressed. */
+  /** Whether this batch is still being decompressed. */
   isPending(part: BatchBytes, at: number): boolean {
     const ahead = this.#ahead;
     return (
@@ -82,7 +84,7 @@ export class BatchOpening {
     );
   }
 
-  /** @throws BrokenBatchError */
+  /** @throws CorruptBatchError */
   check(bytes: Uint8Array, at: number): void {
     const failure = this.#options.checkCrcs
       ? checkBatch(bytes, at, bytes.length, 'log')
@@ -90,7 +92,7 @@ export class BatchOpening {
     if (failure !== undefined) throw new BrokenBatchError(failure);
   }
 
-  /** A cursor at once and counted nowhere, for a look that keeps nothing. */
+  /** Opens a batch synchronously without charging the budget. The caller must not retain the records. */
   openNow(bytes: Uint8Array, at: number): RecordCursor {
     const start = at + RECORD_BATCH_OVERHEAD;
     const end = at + batchSizeInBytes(bytes, at);
@@ -100,7 +102,11 @@ export class BatchOpening {
     return new RecordCursor(bytes, at, records, 0, records.length);
   }
 
-  /** undefined: it is being decompressed, and `ready` will be called. @throws when it cannot be decompressed */
+  /**
+   * Opens a batch. Returns undefined while it is being decompressed, and calls `onReadable` afterwards.
+   *
+   * @throws if decompression fails
+   */
   open(part: BatchBytes, at: number): RecordCursor | undefined {
     const ahead = this.#ahead;
     if (ahead === undefined || ahead.part !== part || ahead.at !== at) return this.#openSoon(part, at);
@@ -110,7 +116,7 @@ export class BatchOpening {
     return ahead.cursor;
   }
 
-  /** Begins to decompress the batch at `at`, if there is one and it takes a while. */
+  /** Starts decompressing the batch at `at` if it is large. */
   openAhead(part: BatchBytes, at: number): void {
     const { bytes } = part;
     if (at >= bytes.length || batchCodecId(bytes, at) === 0 || this.#options.budget.free === 0) return;
@@ -118,7 +124,7 @@ export class BatchOpening {
     try {
       this.check(bytes, at);
     } catch {
-      return; // The reader finds out when it gets there.
+      return; // The error is reported when the reader reaches this batch.
     }
     this.#decompress(part, at);
   }

@@ -1,5 +1,4 @@
-// Walking over the batches of a fetched part by their headers. A broker may end a part in the middle of a batch; what there is of it is
-// fetched again.
+// Scans fetched bytes by batch header. A broker may truncate the last batch, which is then fetched again.
 
 import {
   RECORD_BATCH_OVERHEAD,
@@ -8,17 +7,20 @@ import {
   batchSizeInBytes,
 } from '@moldau/protocol/records/index.ts';
 
-/** Whole batches of a part. */
+/** The complete batches at the start of a fetched chunk. */
 export interface WholeBatches {
-  /** Behind the last whole batch, in bytes. Where a length makes no sense, the end of the part: reading it says what is wrong. */
+  /**
+   * Byte position after the last complete batch. After an invalid length it is the end of the chunk, so that
+   * reading reports the corruption.
+   */
   readonly end: number;
-  /** Behind the last whole batch; undefined when there is none. */
+  /** The offset after the last complete batch, or undefined if there is none. */
   readonly nextOffset: number | undefined;
-  /** Of the last whole batch; -1 when there is none. */
+  /** Leader epoch of the last complete batch, or -1 if there is none. */
   readonly leaderEpoch: number;
 }
 
-/** What a Fetch can ask of a partition at most, in bytes: no broker has larger batches. */
+/** The largest size that a Fetch can request for a partition. */
 const LARGEST_BATCH = 2 ** 31 - 1;
 
 export function wholeBatches(bytes: Uint8Array): WholeBatches {

@@ -1,13 +1,15 @@
-// How many bytes all buffers of one consumer may take: what was fetched and is not processed, what it decompressed to, and what the
-// fetches under way may bring.
+// The memory budget shared by all buffers of one consumer. It covers unprocessed responses, decompressed
+// batches and in-flight fetches.
 //
 //   limit ├──────── used ────────┼── reserved ──┼────── free ──────┤
-//          frames and              asked for,
-//          decompressed batches    not here yet
+//          responses and           in-flight
+//          decompressed batches    fetches
 //
-// A frame (the records of one Fetch answer) counts whole until the last part of it is given back, for it stays in memory that long.
+// A response counts in full until its last chunk is released, because any chunk keeps the whole buffer in
+// memory.
 //
-// Must stay true: with nothing used and nothing reserved a fetch may always go, so that a record larger than the limit still arrives.
+// Invariants: a fetch is always allowed when nothing is used or reserved, so a record larger than the limit
+// can still be read.
 
 import assert from 'node:assert/strict';
 
@@ -24,7 +26,7 @@ export class ByteBudget {
     return this.#used;
   }
 
-  /** What may still be asked for. */
+  /** Bytes available for new fetches. */
   get free(): number {
     return Math.max(0, this.limit - this.#used - this.#reserved);
   }
@@ -37,7 +39,7 @@ export class ByteBudget {
     this.#reserved += bytes;
   }
 
-  /** The fetch for which this was reserved has ended. */
+  /** Releases the reservation of a completed fetch. */
   unreserve(bytes: number): void {
     this.#reserved -= bytes;
     assert(this.#reserved >= 0, 'more bytes unreserved than reserved');
@@ -53,7 +55,7 @@ export class ByteBudget {
   }
 }
 
-/** The records of one answer in memory, shared by the parts of its partitions. */
+/** Reference-counts the memory of one Fetch response, which the chunks of its partitions share. */
 export class Frame {
   readonly #budget: ByteBudget;
   readonly #bytes: number;
@@ -69,7 +71,7 @@ export class Frame {
     this.#parts++;
   }
 
-  /** One part less; the last one frees the frame. */
+  /** Drops a reference. The last one returns the bytes to the budget. */
   release(): void {
     assert(this.#parts > 0, 'a frame released more often than kept');
     if (--this.#parts === 0) this.#budget.giveBack(this.#bytes);

@@ -1,4 +1,5 @@
-// What a consumer reads while leaders move, logs are cut and sessions are lost: every record of the log once, in order.
+// Tests that a consumer reads every record once and in order across leader changes, log truncation and lost
+// fetch sessions.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -28,7 +29,10 @@ import { createConsumer } from '../consumer.ts';
 
 const EPOCHS = { request: offsetForLeaderEpochRequest, response: offsetForLeaderEpochResponse };
 
-/** Answers as a leader does: where the last epoch that is not above the one asked for ends. */
+/**
+ * Serves OffsetForLeaderEpoch like a leader: returns the end offset of the largest epoch that is not above
+ * the requested one.
+ */
 function epochEnds(cluster: ScriptedCluster): void {
   for (const broker of cluster.brokers) {
     broker.on(EPOCHS, ({ topics }) =>
@@ -60,7 +64,7 @@ interface Story {
   readonly client: OpenCluster;
 }
 
-/** Two brokers, and a topic whose one partition broker 1 leads in epoch 3. */
+/** Runs a test with two brokers and one partition, led by broker 1 in epoch 3. */
 function story(name: string, tell: (story: Story) => Promise<void>): void {
   void it(name, () =>
     inEachWorld(async (world) => {
@@ -109,7 +113,7 @@ function fetches(cluster: ScriptedCluster, id: number): FetchRequest[] {
     .map(({ message }) => message as FetchRequest);
 }
 
-/** The leader moves, and metadata says so when somebody asks. */
+/** Moves the leader. The client learns of it from the next Metadata response. */
 function move(partition: ScriptedPartition, leader: number): void {
   partition.leader = leader;
   partition.epoch++;
@@ -201,7 +205,7 @@ void describe('a leader that moves', () => {
       partition.write('a');
       const reader = new Reader(client);
       assert.equal(await reader.next(1), 'a');
-      // The old leader holds an answer with what the new one does not have.
+      // The old leader withholds a response with a record that the new leader does not have.
       partition.write('only here');
       const held: (() => void)[] = [];
       let hold = true;
@@ -327,7 +331,7 @@ void describe('a fetch session', () => {
             refuse = false;
             return newFetchResponse({ errorCode: ErrorCode[error] });
           }
-          // An incremental fetch says what changed; the partition stays where it was if it says nothing.
+          // An incremental fetch lists only the partitions that changed.
           const answer = { ...cluster.fetch(1, request), sessionId: 77 };
           if (hasNews(answer)) return answer;
           void world.sleep(request.maxWaitMs).then(() => reply(answer));

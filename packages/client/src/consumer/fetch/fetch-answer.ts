@@ -1,23 +1,23 @@
-// What one partition's part of a Fetch answer means, apart from its records: to what the consumer has to react, as a value.
+// Classifies one partition's result in a Fetch response.
 
 import { ErrorCode } from '@moldau/protocol';
 import type { PartitionData } from '@moldau/protocol/generated/fetch.ts';
 
 export type AnswerVerdict =
-  /** Take the records. */
+  /** Buffer the records. */
   | 'records'
-  /** The replica that is read wants the consumer to read from another. */
+  /** The broker redirects the consumer to a preferred read replica. */
   | 'other-replica'
-  /** The broker asked is not, or not yet, the leader: find it and ask again. */
+  /** The broker is not the leader. Find the leader and retry. */
   | 'leader-moved'
-  /** The topic is unknown there, or has another id: ask for metadata and try again. */
+  /** The topic is unknown or has another id. Refresh metadata and retry. */
   | 'topic-moved'
   | 'out-of-range'
-  /** Try again after a while. */
+  /** Retry after a backoff. */
   | 'again'
-  /** Only a person can help; the records behind do not come by waiting. */
+  /** The log is corrupt. Retrying will not help. */
   | 'broken'
-  /** Not allowed: the consumer ends. */
+  /** Authorization failed. The consumer fails. */
   | 'refused';
 
 export function verdictOf(data: PartitionData): AnswerVerdict {

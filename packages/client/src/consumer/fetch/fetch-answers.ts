@@ -1,7 +1,9 @@
-// What comes back from the brokers, into the partitions: records into their buffers, errors to where something is done about them.
+// Handles Fetch responses: adds records to the partition buffers and reacts to partition errors.
 //
-// Must stay true: what is buffered is counted against the byte budget before anything else is sent; a part that is a small piece of its frame is copied, so
-// that a slow partition does not keep the records of others in memory.
+// Invariants:
+// - Buffered bytes are charged to the budget before the next fetch is sent.
+// - A chunk that is a small fraction of its response is copied, so a slow partition does not keep other
+//   partitions' records in memory.
 
 import { ErrorCode, uuidToString } from '@moldau/protocol';
 import type { FetchResponse, PartitionData } from '@moldau/protocol/generated/fetch.ts';
@@ -22,11 +24,11 @@ import { countRecords } from './record-count.ts';
 export type FetchResponseMessage = FetchResponse;
 
 export interface FetchEvents {
-  /** The partition has something to read. */
+  /** Called when the partition has records or an error to read. */
   received(partition: AssignedPartition): void;
-  /** The log does not have the position that was asked for. */
+  /** Called when the fetch offset is out of range. */
   outOfRange(partition: AssignedPartition): void;
-  /** The consumer cannot go on. */
+  /** Called on a fatal error. */
   refused(error: KafkaError): void;
 }
 
@@ -35,7 +37,10 @@ export interface AnswerOptions {
   readonly isolation: 'read_committed' | 'read_uncommitted';
 }
 
-/** How long a preferred replica is read before the leader is asked again, ms: as long as metadata is by default. */
+/**
+ * How long a preferred replica is used before returning to the leader. It equals the default
+ * `metadataMaxAge`.
+ */
 const PREFERRED_FOR = 300_000;
 
 export class FetchAnswers {
@@ -60,7 +65,7 @@ export class FetchAnswers {
     this.#events = events;
   }
 
-  /** `lives`: of the partitions when the request was sent. */
+  /** @param positionVersions each partition's `positionVersion` when the request was sent */
   take(broker: number, plan: BrokerPlan, message: FetchResponse, lives: ReadonlyMap<string, number>): void {
     const names = new Map<string, string>();
     for (const { topic, topicId } of plan.wanted.values()) names.set(uuidToString(topicId), topic);
@@ -75,10 +80,10 @@ export class FetchAnswers {
       for (const data of partitions) {
         const key = `${name}:${data.partitionIndex}`;
         const partition = this.#partitions.get(key);
-        // One that was away in the meantime is another, and reads from elsewhere.
+        // Skip a partition that was revoked and reassigned since the request.
         if (partition === undefined || partition !== plan.partitions.get(key)) continue;
         if (partition.closed || lives.get(key) !== partition.life) continue;
-        // Its leader changed meanwhile: what the old one says comes from the new one again, if it is in its log.
+        // Skip a partition whose leader has changed. The new leader returns the records if it has them.
         if (partition.state.phase !== 'ready') continue;
         this.#takePartition(broker, partition, data, message, frame, total);
       }
@@ -86,7 +91,7 @@ export class FetchAnswers {
     frame.release();
   }
 
-  /** Something is in the way of these partitions that may pass. */
+  /** Records a retriable error for these partitions and refreshes metadata. */
   trouble(partitions: Iterable<AssignedPartition>, error: KafkaError): void {
     for (const partition of partitions) {
       partition.failures++;
@@ -114,9 +119,9 @@ export class FetchAnswers {
         partition.preferredUntil = this.#cluster.clock.monotonic() + PREFERRED_FOR;
         return;
       case 'out-of-range':
-        // A follower may be behind: the leader knows.
+        // A follower may be lagging, so retry on the leader.
         if (fromFollower) partition.preferredUntil = 0;
-        // Nobody has seen what is buffered yet, and what is in work would be dropped: the position is lost when they have come to its end.
+        // A reset would drop buffered and unprocessed records. Delay it until they are consumed.
         else if (partition.inWork || partition.position < partition.fetchOffset)
           this.#backOff(partition, errorOf(partition, data.errorCode, broker));
         else this.#events.outOfRange(partition);
@@ -155,25 +160,26 @@ export class FetchAnswers {
     if (all.length === 0) return;
     const { end, nextOffset, leaderEpoch } = wholeBatches(all);
     if (end === 0) {
-      // A broker that keeps to the limits even for the first batch: ask for all of it.
+      // The broker truncated the first batch to the size limit. Request the full batch next time.
       const before = partition.wholeBatch;
       if (all.length >= RECORD_BATCH_OVERHEAD) partition.wholeBatch = batchSizeInBytes(all, 0);
       else partition.wholeBatch = Math.max(partition.wholeBatch * 2, all.length * 2, 1024 * 1024);
-      // It was asked for in full already: not in a storm.
+      // The full size was already requested. Back off to avoid a busy loop.
       if (partition.wholeBatch === before)
         this.#backOff(partition, errorOf(partition, ErrorCode.CORRUPT_MESSAGE, undefined));
       return;
     }
     partition.wholeBatch = 0;
     if (nextOffset === undefined) {
-      // Whoever reads it finds out what it is. Until he passes over it the same would come again and again.
+      // The batch is corrupt, which the reader will report. Back off, because every fetch returns it again
+      // until a seek.
       this.#backOff(partition, errorOf(partition, ErrorCode.CORRUPT_MESSAGE, undefined));
       if (partition.buffer.alive > 0) return;
     }
     let bytes = all.subarray(0, end);
     let ownFrame = frame;
     if (bytes.length * FRAME_KEPT < total) {
-      // Not `slice`: that of a Buffer is a view.
+      // `Buffer.slice()` would return a view, not a copy.
       bytes = new Uint8Array(bytes);
       ownFrame = new Frame(this.#budget, bytes.length);
     }
@@ -190,8 +196,8 @@ export class FetchAnswers {
       highWatermark: data.highWatermark,
     });
     partition.fetchOffset = next;
-    // That of the last batch: of an answer that goes over a change of leaders, the first one's epoch ends before the position, which would look
-    // as if the log had been cut.
+    // Use the last batch's epoch. If the response spans a leader change, the first batch's epoch ends before
+    // the position, which would look like truncation.
     partition.offsetEpoch = Math.max(partition.offsetEpoch, leaderEpoch);
     if (fetchChannel.hasSubscribers) this.#publish(partition, bytes, data.highWatermark);
     this.#events.received(partition);
@@ -215,7 +221,7 @@ export class FetchAnswers {
         ? undefined
         : { id: leaderId, host: endpoint.host, port: endpoint.port, rack: endpoint.rack },
     );
-    // At once the first time; a leader that is named again and again while it refuses is given time.
+    // Retry immediately the first time. Back off if the hinted leader keeps failing.
     if (partition.failures > 0) this.#backOff(partition, errorOf(partition, data.errorCode, undefined));
     else partition.failures++;
   }

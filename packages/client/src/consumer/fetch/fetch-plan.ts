@@ -1,10 +1,10 @@
-// Which partitions the next fetch of each broker asks for, and how much.
+// Decides which partitions to fetch from each broker, and how many bytes of each.
 //
-//   in a plan     its position is known, its buffer has room, nothing is in the way
-//   left out      its buffer holds enough: it comes back with one of the next fetches; none of the others waits for it
+// A partition is included if it has a valid position, has buffer space and is not backing off. A partition
+// with a full buffer joins a later fetch.
 //
-// Must stay true: however many partitions hold as much as they may, the byte budget has room for all others, so that a slow one never stops
-// another: each has a share of the budget.
+// Invariants: each partition has its own allowance of the byte budget, so slow partitions with full buffers
+// never block the others.
 
 import { ZERO_UUID } from '@moldau/protocol';
 
@@ -15,28 +15,31 @@ import type { WantedPartition } from './fetch-session.ts';
 export interface BrokerPlan {
   readonly wanted: Map<string, WantedPartition>;
   readonly partitions: Map<string, AssignedPartition>;
-  /** Partitions of this broker that are being emptied by their reader now. */
+  /** Partitions with a full buffer that their reader is currently draining. */
   draining: AssignedPartition[];
-  /** All topics have ids. */
+  /** Whether all topics have ids. */
   withIds: boolean;
 }
 
 export interface FetchPlan {
   readonly brokers: Map<number, BrokerPlan>;
-  /** Partitions whose leader is not known. */
+  /** Partitions without a known leader. */
   readonly leaderless: AssignedPartition[];
-  /** Monotonic ms of the next moment at which a partition may be asked again; Infinity: none waits. */
+  /** Monotonic time at which the earliest backoff ends, or Infinity if there is none. */
   readonly nextRetry: number;
 }
 
-/** The least that is asked of one partition, in bytes, however many share the budget. */
+/** Minimum allowance of a partition, regardless of the partition count. */
 const SMALLEST_SHARE = 8 * 1024;
-/** Parts that a partition may have alive: one that is read, one that waits. */
+/** Chunks that a partition may hold: one being read and one waiting. */
 const PARTS_PER_PARTITION = 2;
-/** How many times its own bytes a part may keep in memory: a little more than two, for two parts that share a frame are never quite equal. */
+/**
+ * A chunk may retain at most this multiple of its own size. It is slightly above 2 because two chunks of one
+ * response are never exactly equal.
+ */
 export const FRAME_KEPT = 2.5;
 
-/** How much one of `partitions` may ask for at once, in bytes. */
+/** Returns the number of bytes that each partition may request per fetch. */
 export function shareOf(budget: number, partitions: number, most: number): number {
   const share = Math.floor(budget / (PARTS_PER_PARTITION * FRAME_KEPT * Math.max(1, partitions)));
   return Math.min(most, Math.max(SMALLEST_SHARE, share));
@@ -76,7 +79,7 @@ export function planFetches(
       continue;
     }
     partition.slow = false;
-    // What is read from now on is of this leader's log: the next one is asked whether it has the same (KIP-320).
+    // Remember the leader epoch, so that the position is validated after the next leader change (KIP-320).
     if (partition.leaderEpoch < 0) partition.leaderEpoch = info.leaderEpoch;
     if (topic.id.every((byte) => byte === 0)) plan.withIds = false;
     plan.partitions.set(partition.key, partition);

@@ -80,7 +80,7 @@ test('a broker that opens no session gets full requests; names instead of ids be
   assert.equal(session.close(), undefined);
 });
 
-/** The broker's side, as KIP-227 has it. */
+/** The broker side of KIP-227. */
 class Broker {
   readonly has = new Map<string, number>();
 
@@ -106,7 +106,7 @@ test('property: whatever is wanted and whatever fails, the broker fetches exactl
       for (const { partitions, outcome } of steps) {
         const map = new Map(partitions.map(([partition, offset]) => wanted('t', partition, offset)));
         const request = session.next(map, true);
-        // A request that was lost may have reached the broker or not: either way the next one is a full one.
+        // Whether or not a lost request reached the broker, the next one is a full fetch.
         if (outcome === 'answered') {
           broker.fetch(request);
           assert.deepEqual(broker.has, new Map([...map].map(([key, { offset }]) => [key, offset])));

@@ -1,12 +1,11 @@
-// One broker's fetch session (KIP-227): the broker remembers which partitions are fetched from where, and a request says only what changed.
+// The client side of one broker's incremental fetch session (KIP-227), like `FetchSessionHandler` in the Java
+// client. It performs no I/O.
 //
 //   none ──full (epoch 0)──> session id, epoch 1 ──incremental (epoch n)──> epoch n + 1 ...
 //    ^                                                   │
-//    └── session error, broken connection ───────────────┘
+//    └── session error, lost connection ─────────────────┘
 //
-// Pure: the request is built from what is wanted and what the broker is known to have; whether it is sent is not its business.
-//
-// Must stay true: what the broker remembers is exactly what `#sent` says, or the next request is a full one.
+// Invariants: either the broker's session state equals `#sent`, or the next request is a full fetch.
 
 import { ErrorCode, uuidEquals } from '@moldau/protocol';
 import {
@@ -16,7 +15,6 @@ import {
   type ForgottenTopic,
 } from '@moldau/protocol/generated/fetch.ts';
 
-/** A partition to be fetched. */
 export interface WantedPartition {
   readonly topic: string;
   readonly topicId: Uint8Array;
@@ -26,7 +24,7 @@ export interface WantedPartition {
   readonly maxBytes: number;
 }
 
-/** The part of a request that the session decides. */
+/** The session-related fields of a Fetch request. */
 export interface SessionRequest {
   readonly sessionId: number;
   readonly sessionEpoch: number;
@@ -42,16 +40,14 @@ export class FetchSession {
   #id = NO_SESSION;
   #epoch = INITIAL_EPOCH;
   #withIds = false;
-  /** What the broker has in its session. */
+  /** The partitions in the broker's session. */
   #sent = new Map<string, WantedPartition>();
 
   get id(): number {
     return this.#id;
   }
 
-  /**
-   * The next request for `wanted`, by key. `withIds`: topics are named by their ids (version 13 and later).
-   */
+  /** Builds the next request. `withIds` identifies topics by id (version 13 or later). */
   next(wanted: ReadonlyMap<string, WantedPartition>, withIds: boolean): SessionRequest {
     if (this.#epoch !== INITIAL_EPOCH && withIds !== this.#withIds) this.#epoch = INITIAL_EPOCH;
     this.#withIds = withIds;
@@ -76,21 +72,24 @@ export class FetchSession {
     };
   }
 
-  /** The session's answer without an error. `sessionId` 0: the broker has opened none, every request is a full one. */
+  /**
+   * Handles a successful response. Session id 0 means that the broker created no session, so all requests are
+   * full.
+   */
   answered(sessionId: number): void {
     this.#id = sessionId;
     this.#epoch =
       sessionId === NO_SESSION ? INITIAL_EPOCH : this.#epoch === 2 ** 31 - 1 ? 1 : this.#epoch + 1;
   }
 
-  /** The session's answer was `error`, or none came (undefined): the next request is a full one. */
+  /** Handles a session error or a missing response. The next request is a full fetch. */
   failed(error?: string): void {
     if (error === 'FETCH_SESSION_ID_NOT_FOUND') this.#id = NO_SESSION;
-    // With its id and epoch 0 the broker closes the session that it may still have, and opens another.
+    // Epoch 0 with an existing id makes the broker close that session and create a new one.
     this.#epoch = INITIAL_EPOCH;
   }
 
-  /** The request that ends the session at the broker; undefined when there is none. */
+  /** Returns the request that closes the session, or undefined if there is no session. */
   close(): SessionRequest | undefined {
     if (this.#id === NO_SESSION) return undefined;
     const request = { sessionId: this.#id, sessionEpoch: FINAL_EPOCH, topics: [], forgotten: [] };
@@ -100,7 +99,7 @@ export class FetchSession {
   }
 }
 
-/** Errors of a whole answer after which the same fetch may be sent again at once, as a full one. */
+/** Returns whether a top-level error allows an immediate retry as a full fetch. */
 export function isSessionError(errorCode: number): boolean {
   return (
     errorCode === ErrorCode.FETCH_SESSION_ID_NOT_FOUND ||

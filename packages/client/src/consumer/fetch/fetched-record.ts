@@ -1,8 +1,8 @@
-// A record as the application gets it. All that it has are own, plain properties, so that it can be spread, logged and compared, and
-// every record has the same shape, so that code which handles millions of them stays fast.
+// The record object that the application receives. Its fields are plain own properties, so it can be spread,
+// logged and compared. All records have the same shape, which keeps V8 fast.
 //
-// Must stay true: a record of a topic with serdes that copy (strings, JSON, numbers) keeps none of the fetched bytes alive, unless it has
-// headers that nobody has looked at.
+// Invariants: with copying serdes (string, JSON, numbers), a record retains no fetched bytes unless it has
+// headers that were never read.
 
 import type { ConsumerRecord, Headers } from '../../record.ts';
 

@@ -1,18 +1,20 @@
-// Brings records from the brokers: at most one fetch in flight to each, sent whenever there is a partition with room in its buffer and the
-// byte budget has room, so that the network is busy while records are processed.
+// Prefetches records while the application processes earlier ones. Each broker has at most one fetch in
+// flight. A fetch is sent when a partition has buffer space and the byte budget allows it.
 //
-//             wake()                 ┌─────────── answer ────────────┐
+//             wake()                 ┌────────── response ───────────┐
 //               v                    v                               │
 //   partitions ──> plan ──> per broker: in flight? budget? ──> Fetch (session)
 //
-// A partition whose reader is just emptying its buffer is waited for a few ms before a fetch goes out without it: it would otherwise have to
-// wait until that fetch, which the broker holds back, has been answered.
+// A fetch waits a few ms for a partition whose buffer is being drained. Otherwise that partition would have
+// to wait for the whole long poll.
 //
-// With the budget used up, a fetch still goes for partitions that somebody waits for and that have nothing in memory: a batch of each at most is beyond the
-// budget. What others hold may never be read, or only when the one who waits has gone on.
+// When the budget is exhausted, empty partitions with a waiting reader are still fetched, exceeding it by at
+// most one batch each. The other buffers may never be read before that reader makes progress.
 //
-// Must stay true: an answer counts only for partitions whose position has not been moved since; nothing waits for a partition that is slow,
-// paused or on hold, nor for its memory; after `close` nothing is sent but the end of the sessions.
+// Invariants:
+// - A response is ignored for partitions whose position changed after the request.
+// - No fetch waits for a slow, paused or held partition, or for its memory.
+// - After `close()`, only the requests that close the sessions are sent.
 
 import { ErrorCode, errorName } from '@moldau/protocol';
 import {
@@ -39,7 +41,7 @@ export interface FetcherOptions {
   readonly group: string | undefined;
   readonly isolation: 'read_committed' | 'read_uncommitted';
   readonly minBytes: number;
-  /** ms that the broker waits for `minBytes`. */
+  /** Maximum time in ms that the broker waits for `minBytes`. */
   readonly maxWait: number;
   readonly maxBytes: number;
   readonly maxBytesPerPartition: number;
@@ -47,29 +49,29 @@ export interface FetcherOptions {
 }
 
 export interface FetcherEvents extends FetchEvents {
-  /** Whether somebody waits for records of it. */
+  /** Returns whether a reader is waiting for this partition. */
   isWaitedFor(partition: AssignedPartition): boolean;
 }
 
-/** Of one broker. */
+/** The fetch state of one broker. */
 interface Line {
   readonly session: FetchSession;
   readonly frames: FrameSize;
   inFlight: boolean;
   retryAt: number;
   failures: number;
-  /** Since when (monotonic ms) a fetch waits for partitions that are being emptied. */
+  /** Monotonic time since which a fetch has been waiting for draining partitions. */
   waitingSince: number | undefined;
 }
 
 const API = { request: fetchRequest, response: fetchResponse };
-/** How long a fetch waits for partitions that are being emptied, ms. */
+/** Maximum time that a fetch waits for draining partitions. */
 const WAIT_FOR_DRAINING = 10;
-/** How long the broker may hold back a fetch while some partition is being emptied, ms. */
+/** Cap on the broker's wait time while a partition is draining. */
 const SHORT_WAIT = 50;
-/** The last version that names topics by their names. */
+/** The last Fetch version that identifies topics by name. */
 const LAST_WITH_NAMES = 12;
-/** A fetch for less than this is not worth a request, in bytes. */
+/** A fetch is not worth sending with less free budget than this. */
 const LEAST_FREE = 16 * 1024;
 const CLOSE_TIMEOUT = 1000;
 
@@ -82,11 +84,11 @@ export class Fetcher {
   readonly #answers: FetchAnswers;
   readonly #collections = new YoungCollections();
   readonly #lines = new Map<number, Line>();
-  /** Its own connections: a fetch that waits for records must not delay those of another consumer. */
+  /** Dedicated connections, so that a long poll does not delay other consumers. */
   readonly #lane: TakenLane;
   readonly #closing = new AbortController();
   #woken = false;
-  /** Some partition was not asked for because the budget has no room. */
+  /** Whether a partition was skipped because the budget is exhausted. */
   #short = false;
   #timer: Timer | undefined;
   #timerAt = Infinity;
@@ -108,7 +110,7 @@ export class Fetcher {
     this.#answers = new FetchAnswers(cluster, options, partitions, budget, events);
   }
 
-  /** Something changed: a position, a buffer, the leaders. Cheap; many calls are one look. */
+  /** Schedules a check for new fetches. Calls in the same tick are coalesced. */
   wake(): void {
     if (this.#woken || this.#closing.signal.aborted) return;
     this.#woken = true;
@@ -118,12 +120,12 @@ export class Fetcher {
     });
   }
 
-  /** Some of the partition was read, or is done. */
+  /** Called when records of the partition were read or processed. */
   drained({ buffer, paused }: AssignedPartition): void {
     if (buffer.unread < this.#share || (this.#short && (paused || this.#hasRoom))) this.wake();
   }
 
-  /** Somebody began to wait for records. */
+  /** Called when a reader starts waiting for records. */
   waitedFor(): void {
     if (this.#short) this.wake();
   }
@@ -142,10 +144,10 @@ export class Fetcher {
     if (end === undefined) return;
     const request = this.#request(end, 0, 1);
     try {
-      // Not behind a fetch that is still waiting: a session is no matter of one connection.
+      // Use the main connection, so as not to queue after a long poll. Sessions are not tied to a connection.
       await this.#cluster.request(broker, API, request, { timeout: CLOSE_TIMEOUT, minVersion: 7 });
     } catch {
-      // The broker forgets the session by itself.
+      // The broker evicts the session eventually.
     }
   }
 
@@ -166,7 +168,7 @@ export class Fetcher {
     this.#arm(next, now);
   }
 
-  /** Sends to the broker if that is right now; the moment to look again otherwise. */
+  /** Sends a fetch to the broker if possible. Returns the time of the next check. */
   #consider(broker: number, plan: BrokerPlan, now: number): number {
     let line = this.#lines.get(broker);
     if (line === undefined) {
@@ -206,8 +208,8 @@ export class Fetcher {
   }
 
   /**
-   * What paused partitions have buffered, for as long as nobody resumes them, would keep all others from being fetched: what nobody has begun with is
-   * given up, and fetched again when they go on. Whether there is room now.
+   * Evicts the buffers of paused partitions, which could otherwise starve the rest. They are fetched again on
+   * resume. Returns whether the budget now has capacity.
    */
   #emptyPaused(): boolean {
     for (const partition of this.#partitions.values()) {
@@ -259,7 +261,7 @@ export class Fetcher {
     this.wake();
   }
 
-  /** Some partition that is slow but not on hold has a full buffer: the broker may not hold the fetch back for long. */
+  /** Whether a slow partition was left out with a full buffer. The long poll must then be short. */
   #someSlow(plan: BrokerPlan): boolean {
     for (const partition of this.#partitions.values()) {
       if (partition.slow && !partition.held && !partition.paused && !plan.partitions.has(partition.key))
@@ -325,7 +327,7 @@ export class Fetcher {
       partition.backOff(until, brokerError(code, { topic, partition: number }));
     }
     const topics = [...new Set(partitions.map(({ topic }) => topic))];
-    // A topic that nobody has asked for is not in the image, however often that is refreshed.
+    // A refresh covers only tracked topics, so request these first.
     this.#cluster
       .topics(topics, { allowMissing: true })
       .then(() => this.#cluster.refreshMetadata('a partition has no leader to fetch from'))
@@ -343,7 +345,7 @@ export class Fetcher {
       sessionId: session.sessionId,
       sessionEpoch: session.sessionEpoch,
       topics: session.topics,
-      // A broker without sessions gets everything each time, and has nothing to forget.
+      // Before version 7 there are no sessions and no forgotten topics.
       forgottenTopicsData: version >= 7 ? session.forgotten : [],
       rackId: rack,
     });

@@ -1,25 +1,24 @@
-// How many bytes the next answer may have, by the records of the last one.
+// Adapts the maximum response size to the average record size of the last response.
 //
-// All records of a frame are objects by the time it is given back. With small records these are so many that V8 collects its young generation several
-// times while a frame is in use, takes the frame for one that lives long, and then finds that it is free only when it looks through the whole heap.
-// So a frame of small records is smaller:
+// Decoding a large response of small records triggers several young-generation collections. V8 then promotes
+// the response buffer and frees it only in a full collection. Responses of small records are therefore kept
+// smaller:
 //
-//     records of 100 B      16,384 of them, 1.7 MiB
-//     records from 256 B    the most that the consumer asks for, 4 MiB by default
+//     100 B records           16,384 records, 1.7 MiB
+//     256 B records or more   `fetch.maxBytes`, 4 MiB by default
 //
-// And in a frame is room for two partitions: neither has to be copied to let go of the other's records. With so many partitions that this would be too
-// little, each is copied out.
+// A response is also limited to two partition allowances, so that neither chunk has to be copied out. With
+// many partitions the minimum size applies instead, and chunks are copied.
 //
-// Must stay true: never more than `most`, and never so little that requests are what costs.
+// Invariants: the size never exceeds `max`, and is never so small that request overhead dominates.
 
 import type { AnswerSize } from './answer-size.ts';
 
-/** Of one frame, if they are not too small for that. */
+/** Target number of records per response. */
 export const RECORDS_PER_FRAME = 16_384;
-/** In bytes. */
 export const SMALLEST_FRAME = 1024 * 1024;
 
-/** For partitions that are asked for `share` bytes each. */
+/** Returns the response size limit for a per-partition allowance, in bytes. */
 export function frameOf(share: number): number {
   return Math.max(SMALLEST_FRAME, 2 * share);
 }
@@ -28,13 +27,13 @@ export class FrameSize {
   readonly #most: number;
   #bytes: number;
 
-  /** @param most what the consumer asks for at once, in bytes */
+  /** @param max the configured `fetch.maxBytes` */
   constructor(most: number) {
     this.#most = most;
     this.#bytes = most;
   }
 
-  /** What to ask for next. */
+  /** The size limit for the next fetch. */
   get bytes(): number {
     return this.#bytes;
   }

@@ -1,4 +1,4 @@
-// What is asked for at once, and what fetched records keep in memory.
+// Tests fetch sizes and the memory that fetched records retain.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -12,11 +12,11 @@ import { SMALLEST_FRAME } from './frame-size.ts';
 
 interface Read {
   readonly partition: number;
-  /** Of the memory that the record's value lies in. */
+  /** Size of the ArrayBuffer that backs the record's value. */
   readonly keeps: number;
 }
 
-/** Reads all that is in the partitions of a topic, written as `partitions` says. */
+/** Writes the given values to a topic's partitions and reads them all. */
 async function read(partitions: readonly (readonly string[])[]): Promise<{ read: Read[]; asked: number[] }> {
   const found: Read[] = [];
   let asked: number[] = [];
@@ -37,7 +37,7 @@ async function read(partitions: readonly (readonly string[])[]): Promise<{ read:
       found.push({ partition, keeps: (value as Uint8Array).buffer.byteLength });
       if (found.length === all) break;
     }
-    // A little later the next fetch has gone out.
+    // Wait for the next fetch to be sent.
     await world.sleep(100);
     asked = cluster.asked('Fetch').map(({ message }) => (message as FetchRequest).maxBytes);
     await client.close();

@@ -1,4 +1,4 @@
-// With the whole byte budget in use nobody who waits for records waits for ever.
+// Tests that a waiting reader still gets records when the byte budget is exhausted.
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
@@ -17,7 +17,7 @@ interface Story {
 const LARGE = 'x'.repeat(30_000);
 const at = (partition: number): { topic: string; partition: number } => ({ topic: 't', partition });
 
-/** Four partitions; the first three alone are more than the budget. */
+/** Runs a test with four partitions. The first three together exceed the budget. */
 function story(name: string, tell: (story: Story) => Promise<void>): void {
   void it(name, () =>
     inEachWorld(async (world) => {
@@ -51,7 +51,7 @@ story('the others are paused before anything was read', async ({ world, partitio
   const { clock } = world.scheduler;
   const before = clock.monotonic();
   assert.equal(first(await consumer[Symbol.asyncIterator]().next()), '3');
-  // Not with the next metadata.
+  // The record must arrive without waiting for a metadata refresh.
   assert.ok(clock.monotonic() - before < 1_000);
 });
 

@@ -49,7 +49,7 @@ export class LazyHeaders implements Headers {
     return this.#decoded()[Symbol.iterator]();
   }
 
-  /** Shows the headers where a record is logged. */
+  /** Shows the decoded headers in `console.log()` and `util.inspect()`. */
   [Symbol.for('nodejs.util.inspect.custom')](): readonly Pair[] {
     return this.#decoded();
   }
@@ -69,5 +69,5 @@ export class LazyHeaders implements Headers {
   }
 }
 
-/** Of a record that has none. */
+/** Shared by all records without headers. */
 export const NO_HEADERS: Headers = new LazyHeaders(new Uint8Array(0), 0);

@@ -46,7 +46,7 @@ class Bench {
     });
   }
 
-  /** Offsets, read `max` at a time. */
+  /** Reads all records, `max` at a time, and returns their offsets. */
   drain(max = 1000): number[] {
     const offsets: number[] = [];
     for (let read = this.buffer.read(max); read !== undefined; read = this.buffer.read(max)) {
@@ -186,7 +186,7 @@ test('property: every record once, in order, whatever the batches, the codecs an
         next += count;
       }
       const expected = offsets.filter((offset) => offset >= from);
-      // Some of what was read is put back once, and comes again.
+      // Put back part of the first read. Those records must be returned again.
       const first = bench.buffer.read(max);
       const seen: number[] = [];
       if (first !== undefined) {

@@ -1,14 +1,17 @@
-// What was fetched of one partition and is not processed yet: parts of Fetch answers, of which records are decoded only as they are taken.
+// Buffers the fetched but unprocessed data of one partition, as one chunk per Fetch response. Records are
+// decoded lazily as they are read.
 //
-//     processed, freed │ taken, not done │ put back │ open batch ▸ unread batches │ ...
-//                      └──── part ───────┴──────────┴──── part ─────────────┘ └── part ──┘
-//                                        ^ position
+//     processed, freed │ read, unprocessed │ put back │ open batch ▸ unread batches │ ...
+//                      └──── chunk ────────┴──────────┴──── chunk ────────────┘ └── chunk ──┘
+//                                          ^ position
 //
-// Reading skips markers, aborted transactions, empty batches and records before the position. Large compressed batches are decompressed
-// off the event loop, one ahead of the reader; `ready` is called when one has become readable.
+// Reading skips transaction markers, aborted and empty batches, and records before the position. Large
+// compressed batches are decompressed off the event loop, one batch ahead of the reader.
 //
-// Must stay true: records come in the order of their offsets, none twice; a part is given back to the budget when all of it is done, not
-// earlier (taken records may be views of it), and not later; a failure is thrown behind all records before it, and again until the position moves.
+// Invariants:
+// - Records are returned in offset order, without duplicates.
+// - A chunk is released exactly when all its records are processed, because records may be views of it.
+// - An error is thrown after all records that precede it, and repeats until the position changes.
 
 import {
   type RecordCursor,
@@ -45,19 +48,19 @@ export interface PartitionBufferOptions {
   readonly serdes: RecordSerdes;
   readonly budget: ByteBudget;
   readonly checkCrcs: boolean;
-  /** Of one batch, in bytes. */
+  /** Maximum decompressed size of one batch, in bytes. */
   readonly maxDecompressedSize: number;
-  /** More may be read than a moment ago, without anything having been added. */
+  /** Called when an asynchronous decompression makes more records readable. */
   readonly ready: () => void;
 }
 
-/** The records of one partition in one Fetch answer. */
+/** The batches of one partition from one Fetch response. */
 export interface FetchedPart {
-  /** Whole batches. */
+  /** Complete batches only. */
   readonly bytes: Uint8Array;
   readonly nextOffset: number;
   readonly frame: Frame;
-  /** undefined: read_uncommitted. */
+  /** Undefined with `read_uncommitted`. */
   readonly aborted: AbortedTransactions | undefined;
   readonly highWatermark: number;
 }
@@ -66,17 +69,17 @@ export interface ReadRecords {
   readonly records: FetchedRecord[];
   readonly nextOffset: number;
   readonly highWatermark: number;
-  /** Of the last record. */
+  /** Leader epoch of the last record. */
   readonly leaderEpoch: number;
 }
 
 export class PartitionBuffer {
   readonly #options: PartitionBufferOptions;
   readonly #opening: BatchOpening;
-  /** Those before `#reading` have been read and are not done. */
+  /** The chunks before index `#reading` are fully read but not yet processed. */
   #parts: FetchedPart[] = [];
   #reading = 0;
-  /** Of the part that is read: where its next batch begins. */
+  /** Byte position of the next batch in the current chunk. */
   #at = 0;
   #cursor: RecordCursor | undefined;
   #cursorNext = 0;
@@ -93,22 +96,22 @@ export class PartitionBuffer {
     this.#opening = new BatchOpening(options);
   }
 
-  /** The next offset to be read. */
+  /** The next offset to read. */
   get position(): number {
     return this.#position;
   }
 
-  /** Bytes that nobody has begun to read. */
+  /** Size of the batches that have not been opened. */
   get unread(): number {
     return this.#unread;
   }
 
-  /** Bytes that are not done. */
+  /** Size of the chunks that are not fully processed. */
   get alive(): number {
     return this.#alive;
   }
 
-  /** Throws everything away; reading goes on at `position`. */
+  /** Discards everything and continues at `position`. */
   reset(position: number): void {
     for (const part of this.#parts) part.frame.release();
     this.#opening.reset();
@@ -124,20 +127,20 @@ export class PartitionBuffer {
     this.#position = position;
   }
 
-  /** Throws away what nobody has read; reading goes on where it is. */
+  /** Discards unread data and keeps the position. */
   cut(): void {
     const position = this.#position;
     const begun = this.#reading + (this.#at > 0 ? 1 : 0);
     const parts = this.#parts.slice(0, begun);
     for (const part of parts) part.frame.keep();
     this.reset(position);
-    // What was read is in work: its bytes are known until it is done.
+    // Keep the chunks that were read, because their records are still being processed.
     this.#parts = parts.map((part) => ({ ...part, nextOffset: Math.min(part.nextOffset, position) }));
     this.#reading = parts.length;
     for (const { bytes } of parts) this.#alive += bytes.length;
   }
 
-  /** What `read` throws behind what is buffered. */
+  /** Sets an error that `read()` throws after the buffered records. */
   fail(error: KafkaError): void {
     this.#failAtEnd = error;
   }
@@ -149,7 +152,7 @@ export class PartitionBuffer {
     this.#alive += part.bytes.length;
   }
 
-  /** Everything before `offset` has been processed. */
+  /** Releases the data before `offset`, which has been processed. */
   done(offset: number): void {
     while (this.#reading > 0 && this.#parts[0]!.nextOffset <= offset) {
       const part = this.#parts.shift()!;
@@ -160,7 +163,7 @@ export class PartitionBuffer {
     this.#opening.done(offset);
   }
 
-  /** Whether `read` would give or throw something, as far as one can say without reading. */
+  /** Whether `read()` may return records or throw. */
   get readable(): boolean {
     if (this.#putBack !== undefined || this.#failure !== undefined || this.#cursor !== undefined) return true;
     const part = this.#parts[this.#reading];
@@ -168,7 +171,7 @@ export class PartitionBuffer {
     return !this.#opening.isPending(part, this.#at);
   }
 
-  /** Records that were read, from somewhere in the middle on, come back: they are read again, first. */
+  /** Returns undelivered records to the buffer. They are read first. */
   putBack(read: ReadRecords): void {
     const first = read.records[0];
     if (first === undefined) return;
@@ -177,7 +180,9 @@ export class PartitionBuffer {
   }
 
   /**
-   * Up to `max` consecutive records. None of them and a position that moved: there was nothing but markers and the like. undefined: nothing more for now.
+   * Reads up to `max` consecutive records. The list is empty if only markers or aborted batches were passed.
+   * Returns undefined if nothing is available.
+   *
    * @throws KafkaError CORRUPT_MESSAGE, DESERIALIZATION_FAILED
    */
   read(max: number): ReadRecords | undefined {
@@ -204,7 +209,10 @@ export class PartitionBuffer {
     return { records, nextOffset: this.#position, highWatermark, leaderEpoch };
   }
 
-  /** Passes over the record that could not be deserialized; undefined when it is not `error` that stands in the way. */
+  /**
+   * Skips the record that failed deserialization and returns the new position. Returns undefined if `error`
+   * is not the current failure.
+   */
   skip(error: KafkaError): number | undefined {
     if (this.#failure !== error || !(error instanceof DeserializationError)) return undefined;
     this.#failure = undefined;
@@ -212,7 +220,7 @@ export class PartitionBuffer {
     return this.#position;
   }
 
-  /** A record that is not done yet, as it was on the wire. */
+  /** Returns an unprocessed record without deserializing it. */
   raw(offset: number): RawRecord | undefined {
     const part = this.#parts.find((candidate) => offset < candidate.nextOffset);
     if (part === undefined) return undefined;
@@ -240,7 +248,7 @@ export class PartitionBuffer {
     return { ...whole, records, nextOffset: this.#position };
   }
 
-  /** Returns what is left of `bytesLeft`. */
+  /** Decodes records from the cursor. Returns the remainder of `bytesLeft`. */
   #fill(cursor: RecordCursor, records: FetchedRecord[], max: number, bytesLeft: number): number {
     const { topic, partition, serdes } = this.#options;
     const epoch = this.#cursorEpoch;
@@ -296,8 +304,8 @@ export class PartitionBuffer {
   }
 
   /**
-   * Moves to the next batch with records. False: there is none that could be read now. With `wanted` false it only passes over what has no records, so that
-   * the position stands behind the markers that follow what was taken.
+   * Opens the next batch that has records. Returns false if none is available. If `openRecords` is false, it
+   * only advances the position past markers and empty batches.
    */
   #open(wanted: boolean): boolean {
     for (;;) {

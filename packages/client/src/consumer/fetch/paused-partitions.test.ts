@@ -1,4 +1,4 @@
-// A paused partition keeps its place, but not the memory that others need.
+// Tests that a paused partition keeps its position but gives up memory that others need.
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
@@ -32,7 +32,7 @@ void it('paused partitions with full buffers keep no other from being read, and 
     const consumer = createConsumer(client, { assign, from: 'earliest', bufferBytes: 64 * 1024 });
     consumer.start();
     await world.sleep(3_000);
-    // One of them is in the middle of its batch.
+    // Leave one partition in the middle of its batch.
     const records = consumer[Symbol.asyncIterator]();
     const next = async (): Promise<string> =>
       Buffer.from((await records.next()).value!.value as Uint8Array)

@@ -1,5 +1,3 @@
-// How many records a fetched part has, by the headers of its batches.
-
 import {
   RECORD_BATCH_OVERHEAD,
   batchIsControl,
@@ -7,7 +5,7 @@ import {
   batchSizeInBytes,
 } from '@moldau/protocol/records/index.ts';
 
-/** Markers do not count. `bytes`: whole batches; what makes no sense ends the count. */
+/** Counts records by batch header, excluding control batches. Stops at an invalid batch length. */
 export function countRecords(bytes: Uint8Array): number {
   let count = 0;
   let size = 0;

@@ -1,4 +1,4 @@
-// Answers that make no sense are a matter of their partition: the others are read on, and the broker is not asked in a storm.
+// Tests that malformed data in one partition neither blocks other partitions nor causes a busy fetch loop.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -10,7 +10,7 @@ import { inEachWorld } from '../../testing/scripted-broker.ts';
 import { FETCH, hasNews, ScriptedCluster } from '../../testing/scripted-cluster.ts';
 import { createConsumer } from '../consumer.ts';
 
-/** The first batch with another length in its header. */
+/** Overwrites the length field of the first batch. */
 const withLength =
   (length: number) =>
   (data: PartitionData): PartitionData => {

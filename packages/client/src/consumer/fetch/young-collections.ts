@@ -1,25 +1,25 @@
-// Keeps V8's cheap collections coming while frames arrive.
+// Triggers minor garbage collections while large records arrive, so that response buffers are freed cheaply.
 //
-// A frame lies outside of V8's heap, with a small object in the heap that stands for it. V8 looks through its young generation (a millisecond) when objects have filled
-// it, and through the whole heap (25 ms of CPU time, most of it on other threads) when some 30 MB outside of the heap have come since it did so last:
+// A response buffer is stored outside the V8 heap. V8 runs a minor GC (about 1 ms) when the young generation
+// is full, and a full GC (about 25 ms of CPU) after about 30 MB of external allocations.
+// - Small records fill the young generation, so a minor GC frees their buffer.
+// - Large records allocate few objects, so their buffers wait for a full GC.
 //
-//     small records    a frame's records fill the young generation: the frame is freed by a cheap collection
-//     large records    hardly any objects to a frame: each 30 MB of frames, and what they lie in, wait for a look through the whole heap
+// This class allocates short-lived garbage to make up the difference. With 10 KB records it saves a third of
+// the CPU time and 25 MB of memory, and cuts full GCs per 1.5 GB from 55 to between one and three.
 //
-// So what the records leave out is made up for with objects that nobody needs. Consuming records of 10 KB takes a third less CPU time with them, and 25 MB
-// less memory: 55 looks through the whole heap in 1.5 GB became one to three.
-//
-// Must stay true: nothing is made where records make enough; what is made is a small part of what has arrived.
+// Invariants: nothing is allocated when the records allocate enough. The garbage is a fraction of the bytes
+// received.
 
 import type { AnswerSize } from './answer-size.ts';
 
-/** Bytes of objects to a byte of frames at which cheap collections keep up. */
+/** Heap bytes per response byte at which minor collections keep up. */
 const OBJECTS_PER_BYTE = 3 / 8;
-/** What a record makes: itself, the view of its value, the step of the loop. */
+/** Heap bytes that one record allocates: the record, its value view and the iterator result. */
 const BYTES_PER_RECORD = 300;
-/** Less than this is not made, in bytes. */
+/** Smaller deficits accumulate until they reach this size. */
 const LEAST = 256 * 1024;
-/** Of one object that nobody needs: far below the size from which V8 keeps objects apart. */
+/** Size of one garbage array, far below V8's large-object threshold. */
 const PIECE_BYTES = 8 * 1024;
 const POINTER_BYTES = 8;
 
@@ -27,12 +27,12 @@ export class YoungCollections {
   readonly #make: (bytes: number) => void;
   #missing = 0;
 
-  /** @param make makes that many bytes of objects that nobody needs */
+  /** @param allocate allocates the given number of bytes of garbage */
   constructor(make: (bytes: number) => void = makeObjects) {
     this.#make = make;
   }
 
-  /** These records have come and are going to be read. */
+  /** Accounts for a received response. */
   arrived({ bytes, records }: AnswerSize): void {
     this.#missing = Math.max(0, this.#missing + bytes * OBJECTS_PER_BYTE - records * BYTES_PER_RECORD);
     if (this.#missing < LEAST) return;
@@ -41,7 +41,7 @@ export class YoungCollections {
   }
 }
 
-/** Where an object can be seen from, or V8 would not make it. */
+/** Makes the arrays escape, so that V8 cannot optimize the allocation away. */
 const seen: { piece: unknown } = { piece: undefined };
 
 function makeObjects(bytes: number): void {

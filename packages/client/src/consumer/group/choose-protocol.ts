@@ -1,11 +1,11 @@
-// Which protocol `auto` means for a group, now: what its members speak, and KIP-848 for a group that has none where the brokers have it.
+// Resolves `protocol: 'auto'` for a group.
 //
-//   brokers without ConsumerGroupHeartbeat, or feature group.version < 1   classic
-//   the group has members, and they speak the classic protocol             classic
-//   otherwise                                                              consumer
+//   brokers lack ConsumerGroupHeartbeat, or group.version < 1   classic
+//   the group has classic members                               classic
+//   otherwise                                                   consumer
 //
-// The second rule is on purpose: a KIP-848 member that joins a classic group makes the brokers convert the group (group.consumer.migration.policy),
-// and with it take over the assignment from the other clients' assignors. That is for somebody to ask for (`protocol: 'consumer'`), not to happen.
+// A KIP-848 member that joins a classic group makes the brokers convert it (group.consumer.migration.policy),
+// which overrides the other clients' assignors. That requires an explicit `protocol: 'consumer'`.
 
 import { ErrorCode } from '@moldau/protocol';
 import {
@@ -18,7 +18,7 @@ import type { Cluster } from '../../cluster/cluster.ts';
 import { CONSUMER_GROUP_HEARTBEAT } from './consumer-protocol/running-epoch-member.ts';
 import { coordinatorMoved, groupError, mayRetry } from './group-errors.ts';
 
-/** @throws KafkaError retriable or not */
+/** @throws KafkaError, which may be retriable */
 export async function chooseProtocol(cluster: Cluster, groupId: string): Promise<'classic' | 'consumer'> {
   const coordinator = { coordinator: 'group', key: groupId } as const;
   const version = await cluster.version(coordinator, CONSUMER_GROUP_HEARTBEAT, { lane: 'group' });
@@ -33,6 +33,6 @@ export async function chooseProtocol(cluster: Cluster, groupId: string): Promise
   if (group === undefined) return 'consumer';
   if (coordinatorMoved(group.errorCode)) cluster.coordinatorMoved('group', groupId);
   if (mayRetry(group.errorCode)) throw groupError(group.errorCode, groupId, { retriable: true });
-  // Not found: a new group, or one of KIP-848. Any other error is told by the attempt to join.
+  // An unknown group is new or uses KIP-848. Any other error surfaces when joining.
   return group.errorCode === ErrorCode.NONE && group.members.length > 0 ? 'classic' : 'consumer';
 }

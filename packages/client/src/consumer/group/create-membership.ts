@@ -1,11 +1,9 @@
-// A group's member: which protocol it speaks is decided when it starts; from then on one state machine has the word.
+// Implements `Membership`. It chooses the group protocol at start and delegates to that protocol's member.
+// With `auto`, it falls back to the classic protocol if the brokers reject KIP-848.
 //
-//   create ──start──> choosing the protocol ──> RunningClassicMember | RunningEpochMember ──leave──> left
-//                                                      ^                     │
-//                                                      └── `auto`, and the brokers will not have it
-//
-// Must stay true: after `leave` the handler is not called; a commit is sent only for partitions that are owned, and were without interruption
-// since the commit began.
+// Invariants:
+// - The handler is not called after `leave()`.
+// - A commit is sent only for partitions that the member has owned continuously since the commit began.
 
 import { ErrorCode } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
@@ -37,7 +35,11 @@ export { createOffsetStore, type OffsetStore } from './offsets/offset-store.ts';
 
 const STALLED_AFTER = 3;
 
-/** A member that does nothing until `start`. @throws KafkaError INVALID_ARGUMENT */
+/**
+ * Creates a membership that is idle until `start()`.
+ *
+ * @throws KafkaError INVALID_ARGUMENT if the group options are invalid
+ */
 export function createMembership(cluster: Cluster, options: GroupOptions): Membership {
   if (options.groupId === '') throw clientError('INVALID_ARGUMENT', 'a group id must not be empty');
   if (options.assignors.length === 0) throw clientError('INVALID_ARGUMENT', '`assignors` names no assignor');
@@ -157,7 +159,7 @@ class GroupMembership implements Membership {
       this.#handler?.changed({ state: 'failed', error });
       return;
     }
-    // An answer that did not come took long already.
+    // Report a timeout immediately, because it has already taken long.
     if (failures >= STALLED_AFTER || error.code === 'TIMED_OUT') {
       this.#handler?.changed({
         state: 'stalled',
@@ -180,7 +182,7 @@ class GroupMembership implements Membership {
           });
   }
 
-  /** The handler of the application, with an end to it, and with those who watch. */
+  /** Wraps the handler to publish diagnostics events and to mute it after `leave()`. */
   #told(handler: MembershipHandler): MembershipHandler {
     const ended = (): boolean => this.#leaving !== undefined;
     return {
@@ -225,7 +227,7 @@ class GroupMembership implements Membership {
     });
   }
 
-  /** A commit or read that the coordinator does not take from the member it was sent for. */
+  /** Handles an OffsetCommit or OffsetFetch that was rejected because of the member's id or generation. */
   async #refused(errorCode: number, member: GroupMetadata): Promise<void> {
     const { groupId } = this.#options;
     if (this.#member === undefined || this.#leaving !== undefined) throw groupError(errorCode, groupId);

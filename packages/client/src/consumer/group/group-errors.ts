@@ -1,14 +1,14 @@
-// Which error codes of a coordinator say what, for both protocols and for offsets.
+// Classifies group coordinator error codes and attaches hints to them.
 
 import { ErrorCode, isRetriable } from '@moldau/protocol';
 
 import { brokerError, type KafkaError } from '../../errors/kafka-error.ts';
 
-/** The coordinator is another broker by now, or none at the moment: it has to be looked for again. */
+/** Whether the coordinator must be looked up again. */
 export const coordinatorMoved = (code: number): boolean =>
   code === ErrorCode.NOT_COORDINATOR || code === ErrorCode.COORDINATOR_NOT_AVAILABLE;
 
-/** Asking again may help. */
+/** Whether the request can be retried. */
 export const mayRetry = (code: number): boolean =>
   isRetriable(code) || coordinatorMoved(code) || code === ErrorCode.REBALANCE_IN_PROGRESS;
 
@@ -39,7 +39,7 @@ const HINTS: ReadonlyMap<number, string> = new Map([
   ],
 ]);
 
-/** What a coordinator answered a member of `group`, as an error. */
+/** Creates the error for a coordinator's error code. */
 export const groupError = (
   code: number,
   group: string,

@@ -1,4 +1,4 @@
-// Requests to a group's coordinator, as both protocols send them.
+// Sends requests to a group's coordinator, for all group protocols.
 
 import type { ApiCodecs, Cluster, RequestOptions } from '../../cluster/cluster.ts';
 import { takeLane } from '../../cluster/numbered-lanes.ts';
@@ -8,19 +8,22 @@ import { clientError, KafkaError } from '../../errors/kafka-error.ts';
 import type { GroupOptions } from '../membership.ts';
 import { coordinatorMoved } from './group-errors.ts';
 
-/** ms that a coordinator may take over the time that it was told to wait at most. */
+/** Grace period added to the time for which the coordinator may delay a response. */
 const WAIT_MARGIN = 5_000;
 
-/** ms for the last request: nobody wants to wait longer for a group to hear of a departure that it will notice anyhow. */
+/** Total time for leaving the group. It is short because the session expires anyway. */
 const LAST_TIMEOUT = 5_000;
 
-/** ms for one try of it. */
+/** Timeout of one attempt to leave. */
 const LAST_TRY = 2_000;
 
-/** ms that a coordinator has for a heartbeat, which waits for nothing, at most. */
+/** Upper limit of the heartbeat timeout. */
 const LONGEST_HEARTBEAT = 10_000;
 
-/** One that gets no answer must not take the time of those after it, and those must not go the same way, which may be dead without a word. */
+/**
+ * Request options for a heartbeat. A lost heartbeat must leave time for retries, and those must use a new
+ * connection because the old one may be dead.
+ */
 export const heartbeatPatience = ({ sessionTimeout }: GroupOptions): RequestOptions => ({
   timeout: Math.min(sessionTimeout / 3, LONGEST_HEARTBEAT),
   endsConnection: true,
@@ -35,7 +38,7 @@ export class GroupRequests {
     this.#groupId = groupId;
   }
 
-  /** Asks the coordinator; one of `answered` and `failed` is called, later. */
+  /** Sends a request and later calls either `onResponse` or `onError`. */
   send<Request, Response>(
     api: ApiCodecs<Request, Response>,
     message: Request | ((version: number) => Request),
@@ -57,8 +60,8 @@ export class GroupRequests {
   }
 
   /**
-   * Tells the coordinator that the member is gone; tried again over another connection, because the group would otherwise wait for the member
-   * until its session ends. Never throws.
+   * Sends the request that leaves the group. It retries on a new connection, because the group would
+   * otherwise wait for the session timeout. Never throws.
    */
   async sendLast<Request, Response extends { readonly errorCode: number }>(
     api: ApiCodecs<Request, Response>,
@@ -76,7 +79,7 @@ export class GroupRequests {
     own.release();
   }
 
-  /** False: another try may help. */
+  /** Makes one attempt to leave. Returns false if it should be retried. */
   #toldLast<Request, Response extends { readonly errorCode: number }>(
     api: ApiCodecs<Request, Response>,
     message: Request | ((version: number) => Request),
@@ -98,7 +101,7 @@ export class GroupRequests {
   }
 }
 
-/** A bug is told as one: it must not look like something that passes. */
+/** Wraps an unexpected exception as a non-retriable error. */
 export const asKafkaError = (error: unknown): KafkaError =>
   error instanceof KafkaError
     ? error

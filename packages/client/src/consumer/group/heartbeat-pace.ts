@@ -1,31 +1,31 @@
-// When a member whose group is led by its coordinator (KIP-848, KIP-932) sends the next heartbeat.
+// Schedules heartbeats for the coordinator-driven protocols (KIP-848, KIP-932).
 //
-//   news ──> 100 ms ──> 200 ──> 400 ──> … ──> the interval that the coordinator asks for (5 s by default)
+//   change ──> 100 ms ──> 200 ──> 400 ──> … ──> the coordinator's interval (5 s by default)
 //
-// All that such a member learns it learns from answers to its heartbeats, and what follows from a change comes a little after it: the assignment
-// is computed apart from the heartbeat that made it necessary, and other members give up partitions first. A member that waited for its interval
-// each time would read its first record after seconds. So after each change it asks soon, and then less and less often: half a dozen requests.
+// These members learn their assignment only from heartbeat responses, and it arrives some time after the
+// change that caused it. At the normal interval the first record would take seconds. So after each change the
+// member sends about six heartbeats at growing intervals.
 //
-// Must stay true: without news a heartbeat an interval, no more.
+// Invariants: without changes, at most one heartbeat is sent per interval.
 
-/** ms after news. */
+/** Delay of the first heartbeat after a change. */
 const SOON = 100;
 
 export class HeartbeatPace {
   #interval: number;
   #wait = SOON;
 
-  /** ms; until the coordinator names another. */
+  /** @param interval the interval in ms to use until the coordinator sends one */
   constructor(interval: number) {
     this.#interval = interval;
   }
 
-  /** The member's epoch, assignment, subscription or partitions have changed: more may follow. */
+  /** Restarts the fast heartbeats after a change of epoch, assignment, subscription or owned partitions. */
   news(): void {
     this.#wait = SOON;
   }
 
-  /** ms until the next heartbeat, now that one was answered with this interval. */
+  /** Returns the delay in ms until the next heartbeat, given the interval from the last response. */
   next(interval: number): number {
     if (interval > 0) this.#interval = interval;
     const wait = Math.min(this.#wait, this.#interval);

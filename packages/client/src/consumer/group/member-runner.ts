@@ -1,15 +1,15 @@
-// Runs a member's state machine: hands it inputs and the time, lets its effects be done, and wakes it when it wants.
-//
+// Drives a member's state machine: feeds it inputs and the time, performs its effects and runs its timer.
 //   dispatch(input) ──> machine.handle(input, now) ──> effects, in order ──> perform
 //        ^                      │ due
 //        └──────── timer <──────┘
 //
-// Must stay true: effects of one input are all done before the next input is handled, also when doing them brings inputs.
+// Invariants: all effects of one input are performed before the next input is handled, even if they dispatch
+// new inputs.
 
 import type { Clock, Timer } from '@moldau/runtime';
 
 export interface MemberMachine<Input, Effect> {
-  /** Monotonic ms of the next tick; Infinity: none. */
+  /** Monotonic time of the next tick in ms, or Infinity if none is scheduled. */
   readonly due: number;
   handle(input: Input | { readonly type: 'tick' }, now: number): readonly Effect[];
 }

@@ -1,4 +1,5 @@
-// A running member of either protocol, as GroupMembership uses it.
+// What the members of both protocols share: the `Member` interface, the state machine runner and state
+// reporting.
 
 import type { GroupMetadata, MembershipHandler, MembershipState } from '../membership.ts';
 import type { Ownership, OwnershipEffect } from './ownership.ts';
@@ -7,16 +8,16 @@ export interface Member {
   readonly state: MembershipState;
   readonly metadata: GroupMetadata;
   readonly ownership: Ownership;
-  /** The coordinator checks the member when it reads offsets. */
+  /** Whether OffsetFetch must carry the member id and epoch (KIP-848). */
   readonly checksReads: boolean;
   subscribe(topics: readonly string[]): void;
-  /** A commit was refused with a code about membership. */
+  /** Handles a commit that was rejected with a membership error. */
   commitRefused(errorCode: number, member: GroupMetadata): void;
-  /** Stops. Resolves when the coordinator has been told, if it is to be, or could not be. */
+  /** Stops the member. If `notify` is set, resolves after the attempt to notify the coordinator. */
   leave(tell: boolean): Promise<void>;
 }
 
-/** What the consumer is told, and what comes back from it. */
+/** Passes an ownership effect to the consumer, and calls `revoked` when a revocation completes. */
 export function tellOwnership(
   effect: OwnershipEffect,
   handler: MembershipHandler,
@@ -30,7 +31,7 @@ export function tellOwnership(
       handler.lost(effect.partitions);
       break;
     case 'revoke': {
-      // However it ends, the partitions are given up: the group waits for that.
+      // Release the partitions even if the handler fails, because the group is waiting.
       void handler
         .revoke(effect.partitions, effect.deadline)
         .catch(() => {})

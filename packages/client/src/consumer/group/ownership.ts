@@ -1,26 +1,27 @@
-// The partitions that a member has now, and how they go: the same for both protocols.
+// Tracks the partitions that a member owns, for both protocols.
 //
-//   assign ──> owned ──revoke──> being given up ──revoked──> gone
-//                │                     └──deadline──> lost
+//   assign ──> owned ──revoke──> revoking ──revoked──> released
+//                │                  └──deadline──> lost
 //                └──lose──> lost
 //
-// Each time a partition comes it gets another number. A commit names the numbers it was made for, so that one that was under way while the
-// partition went and came back is not taken for the new one.
+// Every assignment of a partition gets a new id. A commit checks these ids, so it cannot apply to a partition
+// that was revoked and reassigned in the meantime.
 //
-// Must stay true: a partition is told `assigned` once, then either `revoke` (and perhaps `lost` after it) or `lost`; it counts as owned until
-// the revocation has ended or it was lost.
+// Invariants:
+// - A partition gets one `assigned` effect, then either `revoke` (possibly followed by `lost`) or `lost`.
+// - It counts as owned until its revocation completes or it is lost.
 
 import type { TopicPartition } from '../../record.ts';
 import { PartitionSet, partitionKey } from './partition-set.ts';
 
 export type OwnershipEffect =
   | { readonly type: 'assigned'; readonly partitions: readonly TopicPartition[] }
-  /** Answer with `revoked(revocation)` when done. */
+  /** Call `revoked(revocation)` when the revocation is complete. */
   | {
       readonly type: 'revoke';
       readonly revocation: number;
       readonly partitions: readonly TopicPartition[];
-      /** Monotonic ms. */
+      /** Monotonic time, in ms. */
       readonly deadline: number;
     }
   | { readonly type: 'lost'; readonly partitions: readonly TopicPartition[] };
@@ -41,17 +42,17 @@ export class Ownership {
     return this.#owned;
   }
 
-  /** Partitions are being given up. */
+  /** Whether a revocation is in progress. */
   get revoking(): boolean {
     return this.#revocation !== undefined;
   }
 
-  /** When the revocation's time is over. */
+  /** The deadline of the current revocation, or Infinity. */
   get deadline(): number {
     return this.#revocation?.deadline ?? Infinity;
   }
 
-  /** Changes whenever the partition comes anew; undefined: not owned. */
+  /** Returns the id of the partition's current assignment, or undefined if it is not owned. */
   numberOf(partition: TopicPartition): number | undefined {
     return this.#numbers.get(partitionKey(partition));
   }
@@ -72,7 +73,7 @@ export class Ownership {
     return [{ type: 'revoke', revocation: number, partitions, deadline }];
   }
 
-  /** The consumer has given them up. False when that is of no interest any more. */
+  /** Completes a revocation. Returns false if it is no longer the current one. */
   revoked(revocation: number): boolean {
     if (this.#revocation?.number !== revocation) return false;
     this.#remove(this.#revocation.partitions);
@@ -80,7 +81,7 @@ export class Ownership {
     return true;
   }
 
-  /** What was not given up in time is lost. */
+  /** Marks the partitions of an overdue revocation as lost. */
   expire(now: number): OwnershipEffect[] {
     if (this.#revocation === undefined || now < this.#revocation.deadline) return [];
     const { partitions } = this.#revocation;
@@ -94,7 +95,7 @@ export class Ownership {
     return this.lose(this.#owned.sorted());
   }
 
-  /** None of them may be part of a revocation. */
+  /** Marks partitions as lost. None of them may be part of the current revocation. */
   lose(partitions: readonly TopicPartition[]): OwnershipEffect[] {
     if (partitions.length === 0) return [];
     this.#remove(partitions);

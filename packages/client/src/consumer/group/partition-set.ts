@@ -1,13 +1,11 @@
-// A set of partitions by value: `{topic, partition}` objects that say the same are one element.
-//
-// Must stay true: a name has no `/` (Kafka allows letters, digits, `.`, `_` and `-`), so the key of an element is unambiguous.
+// A set of `{topic, partition}` objects, compared by value. Keys are unambiguous because topic names cannot
+// contain `/`.
 
 import type { TopicPartition } from '../../record.ts';
 
-/** One string for one partition. */
 export const partitionKey = (at: TopicPartition): string => `${at.topic}/${at.partition}`;
 
-/** By topic, then partition: the order in which partitions are told to others. */
+/** Orders by topic, then by partition. */
 export const byTopicAndPartition = (a: TopicPartition, b: TopicPartition): number =>
   a.topic < b.topic ? -1 : a.topic > b.topic ? 1 : a.partition - b.partition;
 
@@ -35,7 +33,7 @@ export class PartitionSet implements Iterable<TopicPartition> {
     return this.#elements.has(partitionKey(element));
   }
 
-  /** What is here and not there, in order. */
+  /** Returns the sorted elements that are not in `other`. */
   minus(other: PartitionSet): TopicPartition[] {
     return this.sorted().filter((element) => !other.has(element));
   }
@@ -55,7 +53,7 @@ export class PartitionSet implements Iterable<TopicPartition> {
   }
 }
 
-/** `partitions` gathered by topic, topics and partitions in order: the shape of most requests. */
+/** Groups partitions by topic in sorted order, as most requests need them. */
 export function partitionsByTopic(
   partitions: Iterable<TopicPartition>,
 ): { topic: string; partitions: number[] }[] {

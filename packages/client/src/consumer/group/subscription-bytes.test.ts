@@ -1,4 +1,4 @@
-// What other clients' members may send: anything.
+// Property tests of the consumer protocol codec, including arbitrary input from other clients.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,11 +1,10 @@
-// What members of a classic group tell each other through the coordinator, which does not look inside:
-//
+// Encodes and decodes the consumer protocol payloads that classic members exchange through the coordinator.
 //   subscription (JoinGroup)  version int16 | ConsumerProtocolSubscription     member -> leader
 //   assignment   (SyncGroup)  version int16 | ConsumerProtocolAssignment       leader -> member
 //
-// Fields are only ever added at the end: a version above the highest known here is read as that one, and what follows is ignored.
+// New fields are only appended, so a newer version is decoded as the highest known one.
 //
-// Must stay true: another client's bytes may be anything; they give `undefined`, never an exception.
+// Invariants: malformed bytes from another client never cause an exception.
 
 import { DecodeError, Reader, Writer, type Codec } from '@moldau/protocol';
 import {
@@ -21,9 +20,11 @@ import type { TopicPartition } from '../../record.ts';
 import type { MemberSubscription } from './assignor/assignor.ts';
 import { partitionsByTopic } from './partition-set.ts';
 
-/** Carries owned partitions, their generation and the rack; older clients read the part of it that they know. */
+/**
+ * Includes owned partitions, their generation and the rack. Older clients ignore the fields they do not know.
+ */
 const SUBSCRIPTION_VERSION = 3;
-/** As Java writes it; versions 1 to 3 have the same layout. */
+/** The version that the Java client writes. Versions 1 to 3 have the same layout. */
 const ASSIGNMENT_VERSION = 3;
 
 export function subscriptionBytes(
@@ -42,7 +43,7 @@ export function subscriptionBytes(
   );
 }
 
-/** What the member of these bytes subscribed to; one that cannot be read subscribed to nothing. */
+/** Decodes a member's subscription. Malformed bytes yield an empty subscription. */
 export function subscriptionOf(
   memberId: string,
   groupInstanceId: string | null,
@@ -68,7 +69,10 @@ export function assignmentBytes(partitions: readonly TopicPartition[]): Uint8Arr
   );
 }
 
-/** No bytes at all mean no partitions: a leader may leave a member out. undefined: not an assignment. */
+/**
+ * Decodes an assignment, or returns undefined if it is malformed. Empty bytes mean that the leader assigned
+ * no partitions.
+ */
 export function assignmentOf(bytes: Uint8Array): TopicPartition[] | undefined {
   if (bytes.length === 0) return [];
   const read = readVersioned(consumerProtocolAssignment, bytes);

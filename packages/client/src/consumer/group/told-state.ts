@@ -1,4 +1,4 @@
-// What a member says of its state: told once when it changes. Of `stalled`, the reason counts too.
+// Deduplicates membership state notifications. A `stalled` state with a new reason counts as a change.
 
 import type { MembershipState } from '../membership.ts';
 
@@ -9,7 +9,7 @@ export class ToldState {
     return this.#state;
   }
 
-  /** True when this is news. */
+  /** Sets the state. Returns true if it changed. */
   change(state: MembershipState): boolean {
     const before = this.#state;
     const stalled = state.state === 'stalled' && before.state === 'stalled';

@@ -1,4 +1,4 @@
-// Asking a leader where the log of an epoch ends (KIP-320): whether what was read before a position is still what the log has there.
+// Sends OffsetForLeaderEpoch to detect log truncation (KIP-320).
 
 import { brokerError, KafkaError } from '../../errors/kafka-error.ts';
 import {
@@ -14,26 +14,28 @@ import type { Cluster } from '../../cluster/cluster.ts';
 export interface EpochQuery {
   readonly topic: string;
   readonly partition: number;
-  /** What the client takes for the epoch of the leader. */
+  /** The current leader epoch according to the client's metadata. */
   readonly leaderEpoch: number;
-  /** Of the last record before the position. */
+  /** Leader epoch of the last record before the position. */
   readonly offsetEpoch: number;
 }
 
-/** Where the log of an epoch ends; `endOffset` -1: the leader does not know such an epoch. */
+/** The end offset of an epoch. It is -1 if the leader does not know the epoch. */
 export interface EpochEnd {
   readonly leaderEpoch: number;
   readonly endOffset: number;
 }
 
-/** From this version on consumers may ask. */
+/** The first version that consumers may use. */
 const CONSUMERS_FROM = 3;
 const CONSUMER = -1;
 const API = { request: offsetForLeaderEpochRequest, response: offsetForLeaderEpochResponse };
 
 /**
- * One partition's end, or the error of it. undefined: the broker cannot be asked, and there is nothing to check against.
- * @throws KafkaError of the request
+ * Returns the epoch's end offset or the partition's error. Returns undefined if the broker does not support
+ * the request.
+ *
+ * @throws KafkaError if the request fails
  */
 export async function epochEnd(
   cluster: Cluster,

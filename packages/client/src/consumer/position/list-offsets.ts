@@ -1,5 +1,4 @@
-// Asking leaders for offsets: the first, the last, the first at or behind a time. Whatever passes (a leader that moved, a broker that is
-// away) is asked again until the time is over.
+// Looks up the earliest offset, the latest offset or the offset for a timestamp with ListOffsets.
 
 import { ErrorCode, isRetriable, refreshesMetadata } from '@moldau/protocol';
 import {
@@ -25,18 +24,18 @@ export interface OffsetQuery {
 export interface FoundOffset {
   readonly topic: string;
   readonly partition: number;
-  /** -1: no record is that young. */
+  /** The offset, or -1 if no record has a timestamp at or after the requested time. */
   readonly offset: number;
-  /** Of the record found by time; -1 otherwise. */
+  /** The record's timestamp for a lookup by time, otherwise -1. */
   readonly timestamp: number;
-  /** -1: not known. */
+  /** The leader epoch, or -1 if unknown. */
   readonly leaderEpoch: number;
 }
 
 export interface ListOffsetsOptions {
   readonly isolation: 'read_committed' | 'read_uncommitted';
   readonly signal?: AbortSignal | undefined;
-  /** ms for everything. Default: the client's requestTimeout. */
+  /** Total timeout in ms. Default: the client's `requestTimeout`. */
   readonly timeout?: number | undefined;
 }
 
@@ -45,7 +44,11 @@ const LATEST = -1;
 
 const API = { request: listOffsetsRequest, response: listOffsetsResponse };
 
-/** The answers by `partitionKey`: to all of the queries. @throws KafkaError */
+/**
+ * Resolves all queries, retrying retriable errors until the timeout. The result is keyed by `partitionKey`.
+ *
+ * @throws KafkaError
+ */
 export async function listOffsets(
   cluster: Cluster,
   queries: readonly OffsetQuery[],
@@ -72,8 +75,10 @@ export async function listOffsets(
 }
 
 /**
- * Asks each leader once, and hands its answers on as they come: nobody waits for a leader that is away. The problems of those that got none, by
- * `partitionKey`. @throws KafkaError of what does not pass by waiting
+ * Sends one request to each leader and passes each response to `onFound` as it arrives, so a slow leader
+ * delays no other. Returns the retriable errors by `partitionKey`.
+ *
+ * @throws KafkaError for a non-retriable error
  */
 export function listOffsetsOnce(
   cluster: Cluster,
@@ -85,7 +90,7 @@ export function listOffsetsOnce(
 }
 
 type AskOptions = ListOffsetsOptions & {
-  /** Whether a topic that is not known is a problem of its own, not waited for. */
+  /** Report an unknown topic as a partition error instead of waiting for it. */
   readonly allowMissing: boolean;
 };
 
@@ -125,7 +130,7 @@ async function ask(
 }
 
 interface EpochQuery extends OffsetQuery {
-  /** What the client takes for the epoch of the leader. */
+  /** The current leader epoch according to the client's metadata. */
   readonly leaderEpoch: number;
 }
 

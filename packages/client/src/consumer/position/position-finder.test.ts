@@ -1,4 +1,4 @@
-// Positions of several partitions: none waits for another one's broker.
+// Tests that finding one partition's position never waits for another partition.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -30,7 +30,7 @@ import { PositionFinder } from './position-finder.ts';
 
 const OFFSET_FETCH = { request: offsetFetchRequest, response: offsetFetchResponse };
 
-/** What a consumer of these partitions of topic `t` (and of `gone`, where it is named) has read after a while. */
+/** Consumes the given partitions for `ms`, and returns the values read and the final status. */
 async function readOf(
   world: World,
   cluster: ScriptedCluster,

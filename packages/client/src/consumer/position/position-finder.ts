@@ -1,11 +1,11 @@
-// Finds where partitions are read from: the committed offset, else the start point that the consumer was told; and checks positions when the
-// leader changed. Whatever fails is tried again, after a while; nothing is fetched meanwhile.
+// Initializes, resets and validates fetch positions, like `OffsetFetcher` in the Java client. Failures are
+// retried with backoff, and the partition is not fetched meanwhile.
 //
-//   finding ─────> committed offsets of the group, all at once; those that a transaction holds back are asked for again, and none of the others waits
-//   resetting ───> ListOffsets of the leaders, all at once; each partition goes on as its leader answers, whatever the others do
-//   validating ──> OffsetForLeaderEpoch, each
+//   finding ─────> one OffsetFetch for all partitions; only those with a pending transaction are retried
+//   resetting ───> one ListOffsets per leader; each partition proceeds when its leader responds
+//   validating ──> one OffsetForLeaderEpoch per partition
 //
-// Must stay true: an answer counts only when the partition's position has not been moved since it was asked for.
+// Invariants: a response is ignored if the partition's position changed after the request.
 
 import type { Timer } from '@moldau/runtime';
 
@@ -20,27 +20,27 @@ import { outOfRange } from './out-of-range.ts';
 import { truncation } from './truncation.ts';
 
 export interface PositionFinderOptions {
-  /** Where a topic is read from where nothing is committed. It may change while its start is asked for. */
+  /** Returns a topic's reset policy. It may change while a lookup is in flight. */
   readonly from: (topic: string) => StartPoint | 'error';
   readonly isolation: 'read_committed' | 'read_uncommitted';
-  /** undefined: there is no group. */
+  /** Fetches committed offsets. Undefined if the consumer has no group. */
   readonly committed:
     | ((partitions: readonly TopicPartition[], signal: AbortSignal) => Promise<CommittedAnswer>)
     | undefined;
 }
 
 export interface PositionEvents {
-  /** Positions are known that were not. */
+  /** Called when new positions may be known. */
   found(): void;
-  /** The consumer cannot go on. */
+  /** Called on a fatal error. */
   failed(error: KafkaError): void;
 }
 
 interface ResetQuery extends OffsetQuery {
   readonly of: AssignedPartition;
-  /** `at` may be asked for before it. */
+  /** The final target. `at` may be a preliminary lookup. */
   readonly from: StartPoint;
-  /** Of the partition when it was asked for. */
+  /** The partition's `positionVersion` when the request was sent. */
   readonly life: number;
 }
 
@@ -50,7 +50,7 @@ export class PositionFinder {
   readonly #partitions: ReadonlyMap<string, AssignedPartition>;
   readonly #events: PositionEvents;
   readonly #closing = new AbortController();
-  /** Those for which something is under way. */
+  /** Partitions with a request in flight. */
   readonly #asking = new Set<AssignedPartition>();
   #woken = false;
   #timer: Timer | undefined;
@@ -67,7 +67,7 @@ export class PositionFinder {
     this.#events = events;
   }
 
-  /** Partitions came, or a position is to be found again. Cheap. */
+  /** Schedules a check for partitions that need a position. Calls in the same tick are coalesced. */
   wake(): void {
     if (this.#woken || this.#closing.signal.aborted) return;
     this.#woken = true;
@@ -168,8 +168,9 @@ export class PositionFinder {
         return;
       }
       const { topic, partition: number, life } = partition;
-      // To know on which side of the log a lost position lies, its start is asked for first. And its end before a time: where no record is as young, what comes
-      // after that answer would be passed over.
+      // For an out-of-range position, look up the log start first to learn on which side it falls. For a
+      // timestamp, look up the log end first. It is the fallback if no record matches, and looking it up
+      // afterwards could skip new records.
       const first =
         lost !== undefined ? 'earliest' : typeof from === 'object' && end === undefined ? 'latest' : from;
       queries.push({ topic, partition: number, at: first, of: partition, life, from });
@@ -194,7 +195,7 @@ export class PositionFinder {
   #start({ of: partition, life, at, from }: ResetQuery, { offset, leaderEpoch }: FoundOffset): void {
     if (partition.life !== life || partition.state.phase !== 'resetting') return;
     const { to, lost, end } = partition.state;
-    // Its topic turns out to be a new one: the start of that is asked for instead.
+    // The reset policy changed because the topic was recreated. Repeat the lookup.
     if (from !== (to ?? this.#options.from(partition.topic))) return;
     if (offset < 0 && typeof at !== 'object') {
       const { topic, partition: number } = partition;
@@ -206,7 +207,7 @@ export class PositionFinder {
     } else if (at !== from && lost === undefined) {
       partition.state = { phase: 'resetting', to, end: offset };
     } else if (offset < 0) {
-      // No record is as young as the time asked for.
+      // No record has a timestamp at or after the requested time.
       partition.startAt(end!, -1, false);
       partition.state = { phase: 'ready' };
     } else {
@@ -249,7 +250,7 @@ export class PositionFinder {
     else {
       partition.leaderEpoch = info.leaderEpoch;
       partition.recovered();
-      // Else there is another leader by now, and it is asked too.
+      // If the leader changed again, validate against the new one too.
       if (this.#leaderEpoch(partition) <= info.leaderEpoch) partition.state = { phase: 'ready' };
     }
   }
@@ -260,7 +261,7 @@ export class PositionFinder {
 
   #truncated(partition: AssignedPartition, offset: number, epoch: number): void {
     if (this.#options.from(partition.topic) !== 'error') {
-      // What is buffered behind `offset` is not in the log any more; go on with what is there instead.
+      // Discard the truncated records and continue with the new log.
       partition.cutTo(offset, epoch);
       partition.state = { phase: 'ready' };
       return;
@@ -281,7 +282,7 @@ export class PositionFinder {
   }
 }
 
-/** No rights, no login, no TLS that fits: what a person has to mend. */
+/** Whether this is an authorization, authentication or TLS error that a retry cannot fix. */
 function isRefusal({ code, errorCode, retriable }: KafkaError): boolean {
   if (retriable) return false;
   return NOT_LET_IN.has(code) || (errorCode !== undefined && code.endsWith('AUTHORIZATION_FAILED'));

@@ -1,30 +1,31 @@
-// What of a partition may be committed, when its records end in any order: everything before the first record that is not finished.
+// Computes a partition's committable offset when records finish out of order. It is the first unfinished
+// offset.
 //
-//   taken      5   6   7   9   10 (and markers up to 12)
-//   finished   x   x       x   x          next = 7: 9 and 10 wait for 7, and are processed again if this process dies first
+//   polled     5   6   7   9   10 (and markers up to 12)
+//   finished   x   x       x   x          next = 7, so 9 and 10 are reprocessed after a crash
 //
-// Must stay true: `next` never goes back, and never passes a record that is not finished.
+// Invariants: `next` never decreases and never passes an unfinished record.
 
-/** One record between being taken and being finished. */
+/** A polled record that is not yet part of the completed prefix. */
 export interface PendingOffset {
   readonly offset: number;
-  /** Where the partition goes on behind it: the next offset, or behind the markers and removed records that follow. */
+  /** The offset after this record, including any markers and compacted offsets that follow it. */
   next: number;
   finished: boolean;
 }
 
 export class CompletedPrefix<E extends PendingOffset> {
-  /** In the order they were taken, which is the order of their offsets. Those before `#head` are finished and gone. */
+  /** Entries in offset order. Those before `#head` have been removed. */
   #entries: (E | undefined)[] = [];
   #head = 0;
   #next: number | undefined;
 
-  /** What may be committed: the offset of the first record that is not done. undefined: nothing has been finished yet. */
+  /** The committable offset, or undefined if nothing has finished yet. */
   get next(): number | undefined {
     return this.#next;
   }
 
-  /** Records that were taken and are not behind the prefix: in work, waiting, or finished too early. */
+  /** Number of records after the prefix: running, queued or finished out of order. */
   get size(): number {
     return this.#entries.length - this.#head;
   }
@@ -33,7 +34,10 @@ export class CompletedPrefix<E extends PendingOffset> {
     this.#entries.push(entry);
   }
 
-  /** Nothing but markers and removed records up to `nextOffset` follows what was added. Returns whether `next` moved. */
+  /**
+   * Records that only markers and compacted offsets follow, up to `nextOffset`. Returns whether `next`
+   * advanced.
+   */
   skipTo(nextOffset: number): boolean {
     const last = this.#entries.at(-1);
     if (this.size > 0 && last !== undefined) {
@@ -45,7 +49,10 @@ export class CompletedPrefix<E extends PendingOffset> {
     return true;
   }
 
-  /** One more is finished. `passed` hears of each record that the prefix left behind. Returns whether `next` moved. */
+  /**
+   * Marks an entry as finished and calls `onPassed` for each entry that joins the prefix. Returns whether
+   * `next` advanced.
+   */
   finish(entry: E, passed: (entry: E) => void): boolean {
     entry.finished = true;
     const before = this.#head;
@@ -61,7 +68,7 @@ export class CompletedPrefix<E extends PendingOffset> {
     return true;
   }
 
-  /** The places of the gone are given back in one go, when they are the larger part: constant time a record. */
+  /** Drops removed slots once they are the majority, for amortized constant time. */
   #compact(): void {
     if (this.#head < 64 || this.#head * 2 < this.#entries.length) return;
     this.#entries = this.#entries.slice(this.#head);

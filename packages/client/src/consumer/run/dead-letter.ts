@@ -1,8 +1,8 @@
-// Dead letters: a record that cannot be processed, sent to another topic with what is known about the failure, so that its partition goes on.
+// Dead letters: an unprocessable record is sent to another topic with details of the failure, so that its
+// partition can continue.
 //
-// Key, value and headers are those of the record, byte for byte. What is added are headers `moldau.dlt.*`, all of them text (unlike
-// Spring's, whose numbers are binary): they are read with any console consumer. Side by side:
-//
+// The key, value and headers are copied byte for byte. The added `moldau.dlt.*` headers are all text, so any
+// console consumer can show them. Their equivalents:
 //   here                          Spring                             Kafka Connect
 //   moldau.dlt.topic              kafka_dlt-original-topic           __connect.errors.topic
 //   moldau.dlt.partition          kafka_dlt-original-partition       __connect.errors.partition
@@ -15,47 +15,48 @@
 //   moldau.dlt.error.stack        kafka_dlt-exception-stacktrace     __connect.errors.exception.stacktrace
 //   moldau.dlt.attempts           -                                  -
 //
-// A record that comes back from a dead-letter topic and fails again keeps the headers of its first failure below those of the last: the last
-// header of a name is the newest (Kafka's `lastHeader`).
+// A replayed dead letter that fails again keeps its earlier headers. The last header of each name is the
+// newest.
 //
-// Must stay true: the record counts as done only behind the acknowledgement of its dead letter.
+// Invariants: a record counts as processed only after its dead letter is acknowledged.
 
 import { MAX_RECORD_HEADERS } from '@moldau/protocol/records/index.ts';
 import type { HeadersToSend, HeaderValue, RecordToSend, StoredRecord } from '../../record.ts';
 import type { RawRecord } from '../record-source.ts';
 
-/** What dead letters are sent with: every producer is one. */
+/** The part of `Producer` that is needed to send dead letters. */
 export interface DeadLetterProducer {
   send(topic: string, record: RecordToSend<Uint8Array | null, Uint8Array | null>): Promise<StoredRecord>;
 }
 
-/** Why a record could not be processed. */
+/** Describes why a record could not be processed. */
 export interface ProcessingFailure {
   readonly error: unknown;
-  /** Calls of the handler; 0 when a serde refused the record. */
+  /** Number of handler calls. It is 0 if deserialization failed. */
   readonly attempts: number;
   readonly group: string | undefined;
 }
 
 export interface DeadLetterOptions {
-  /** Default: a producer of the same client. */
+  /** The producer for dead letters. Default: one that the client creates. */
   readonly producer?: DeadLetterProducer;
-  /** More headers. */
+  /** Returns additional headers for a dead letter. */
   readonly headers?: (record: RawRecord, failure: ProcessingFailure) => HeadersToSend;
-  /** Send the key and value only, without `moldau.dlt.*`. Default: false. */
+  /** Omits the `moldau.dlt.*` failure headers. Default: false. */
   readonly plain?: boolean;
 }
 
-/** Made by `deadLetter`. */
+/** A dead-letter policy, created by `deadLetter()`. */
 export interface DeadLetter extends DeadLetterOptions {
   readonly kind: 'dead-letter';
-  /** The topic, or which one for a record of this topic. */
+  /** The dead-letter topic, or a function that chooses it per record. */
   readonly topic: string | ((record: RawRecord) => string);
 }
 
 /**
- * For `otherwise`: a record that failed in all attempts, or that a serde refused, is sent to `topic` and counts as processed once that
- * is acknowledged. The partition is not kept: the key decides, as for any record.
+ * Creates a dead-letter policy for the `onFailure` option. A record that fails all attempts or cannot be
+ * deserialized is sent to `topic`, and counts as processed once that is acknowledged. Its partition is chosen
+ * by key, not copied from the original.
  */
 export function deadLetter(
   topic: string | { readonly name: string } | ((record: RawRecord) => string),
@@ -64,13 +65,13 @@ export function deadLetter(
   return { ...options, kind: 'dead-letter', topic: typeof topic === 'object' ? topic.name : topic };
 }
 
-/** A message of an error, in characters; what is longer is cut. */
+/** Longer error messages and stack traces are truncated to these numbers of characters. */
 const MAX_MESSAGE = 1_000;
 const MAX_STACK = 4_000;
 /** Leaves space for the added headers, so that the dead letter itself is not rejected. */
 const MAX_COPIED_HEADERS = MAX_RECORD_HEADERS - 1024;
 
-/** What is sent for `record`. */
+/** Builds the dead letter for `record`. */
 export function deadLetterRecord(
   letter: DeadLetter,
   record: RawRecord,
@@ -102,7 +103,7 @@ function failureHeaders(record: RawRecord, failure: ProcessingFailure): (readonl
   return all.flatMap(([key, value]) => (value === undefined ? [] : [[`moldau.dlt.${key}`, value] as const]));
 }
 
-/** Whatever was thrown, as text. */
+/** Extracts the header fields from any thrown value. */
 function described(error: unknown): { name?: string; code?: string; message: string; stack?: string } {
   if (!(error instanceof Error)) return { message: textOf(error) };
   const code: unknown = 'code' in error ? error.code : undefined;
@@ -114,7 +115,7 @@ function described(error: unknown): { name?: string; code?: string; message: str
   };
 }
 
-/** `String` of anything, of objects that refuse to be text as well. */
+/** Like `String()`, but never throws. */
 function textOf(value: unknown): string {
   try {
     return String(value);

@@ -1,4 +1,5 @@
-// What becomes of a record that failed for good: a dead letter, skipped, or the end of the run.
+// Applies the `onFailure` policy to a record that has exhausted its attempts: dead-letter it, skip it or stop
+// the run.
 
 import { processingChannel, type ProcessingMessage } from '../../diagnostics/channels.ts';
 import { clientError, KafkaError } from '../../errors/kafka-error.ts';
@@ -30,8 +31,10 @@ export class FailedRecords<R extends ConsumerRecord> {
   }
 
   /**
-   * True: the record counts as processed. False: the run must stop at it (or the work is over, and nothing matters).
-   * @throws what a dead letter failed with, when sending it again cannot help
+   * Returns true if the record now counts as processed. Returns false if the run must stop at it, or if the
+   * task is obsolete.
+   *
+   * @throws KafkaError if the dead letter fails with a non-retriable error
    */
   async settle(
     work: Work<RunRecord<R>>,
@@ -49,7 +52,7 @@ export class FailedRecords<R extends ConsumerRecord> {
     return true;
   }
 
-  /** Publishes on `moldau.processing`. */
+  /** Publishes an event on the `moldau.processing` channel. */
   tell(
     event: ProcessingMessage['event'],
     record: RunRecord<R>,
@@ -62,7 +65,10 @@ export class FailedRecords<R extends ConsumerRecord> {
     processingChannel.publish({ clientId, group, event, topic, partition, offset, key, attempts, ...more });
   }
 
-  /** Sends the dead letter, again and again while that can help: the record is neither lost nor passed. False: the work is over. */
+  /**
+   * Sends the dead letter, retrying retriable errors indefinitely. Returns false if the task becomes
+   * obsolete.
+   */
   async #send(
     letter: DeadLetter,
     work: Work<RunRecord<R>>,
@@ -109,7 +115,7 @@ export class FailedRecords<R extends ConsumerRecord> {
   }
 }
 
-/** Or what becomes of it matters to nobody: the position of its partition was moved. */
+/** Whether the task has ended or its partition's position has changed. */
 function isOver({ state, lane }: Work<unknown>): boolean {
   return state === 'over' || lane.partition.moved;
 }

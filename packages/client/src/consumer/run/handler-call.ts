@@ -1,4 +1,4 @@
-// One call of a handler, as the handler sees it. Most handlers look at no signal, so a signal is made when it is asked for.
+// The context of one handler call. Its signals are created lazily because most handlers never use them.
 
 import type { ProcessingContext } from './run-options.ts';
 
@@ -19,7 +19,10 @@ export class HandlerCall implements ProcessingContext {
     return this.#ending.signal;
   }
 
-  /** Whether the handler was told to end, and looked: what it throws then is no failure of its record. */
+  /**
+   * Whether the handler accessed a signal that has been aborted. An error that it throws then is not a record
+   * failure.
+   */
   get ended(): boolean {
     return this.#signal.seen || this.#ending.seen;
   }

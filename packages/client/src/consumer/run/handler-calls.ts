@@ -1,4 +1,5 @@
-// Calls of the handler that are in work: each is told when its partition goes or the run ends, and watched for how long it takes.
+// Invokes the handler and tracks running calls, so that they can be signalled on revocation or shutdown and
+// monitored by the watchdog.
 
 import { processChannel } from '../../diagnostics/channels.ts';
 import { clientError, type KafkaError } from '../../errors/kafka-error.ts';
@@ -14,10 +15,10 @@ import type { Work, WorkEntry } from './work.ts';
 
 const DEFAULT_WATCHDOG_AFTER = 300_000;
 
-/** How a call failed. */
+/** A failed handler call. */
 export interface CallFailure {
   readonly error: unknown;
-  /** It was told to end, and looked: the failure is none of its record. */
+  /** Whether the handler threw after it was asked to stop. That is not a record failure. */
   readonly ended: boolean;
 }
 
@@ -28,11 +29,11 @@ export class HandlerCalls<R extends ConsumerRecord> {
   readonly #leave: (work: Work<RunRecord<R>>, error: KafkaError) => void;
   readonly #watchdog: ProcessingWatchdog<Work<RunRecord<R>>>;
   readonly #calls = new Map<Work<RunRecord<R>>, HandlerCall>();
-  /** On whose behalf handlers are called. */
+  /** The objects whose `close()` must not wait for these handlers. */
   readonly #owners: readonly object[];
   #ending: { readonly reason: unknown } | undefined;
 
-  /** `leave`: a call takes too long, and the member is to leave its group for it. */
+  /** @param leave called when the watchdog decides that the member must leave its group */
   // oxlint-disable-next-line eslint/max-params -- put together in one place
   constructor(
     source: object,
@@ -51,7 +52,7 @@ export class HandlerCalls<R extends ConsumerRecord> {
     );
   }
 
-  /** Calls the handler. undefined: it returned. */
+  /** Calls the handler. Returns undefined on success. */
   async call(
     work: Work<RunRecord<R>>,
     entries: readonly WorkEntry<RunRecord<R>>[],
@@ -89,18 +90,18 @@ export class HandlerCalls<R extends ConsumerRecord> {
     }
   }
 
-  /** The run ends: all are told, and those that begin from now on. */
+  /** Asks all current and future calls to stop. */
   endAll(reason: unknown): void {
     this.#ending = { reason };
     for (const call of this.#calls.values()) call.end(reason);
   }
 
-  /** The partition is about to go. */
+  /** Asks the calls of a partition that is being revoked to stop. */
   end(partition: OwnedPartition, reason: unknown): void {
     for (const call of this.#of(partition)) call.end(reason);
   }
 
-  /** What they do counts no more. */
+  /** Aborts the calls of a partition. Their results are ignored. */
   abort(partition: OwnedPartition, reason: unknown): void {
     for (const call of this.#of(partition)) call.abort(reason);
   }

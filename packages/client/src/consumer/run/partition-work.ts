@@ -1,4 +1,4 @@
-// What is in work of one partition.
+// The scheduler's state of one partition.
 
 import type { OwnedPartition } from '../record-source.ts';
 import { CompletedPrefix } from './completed-prefix.ts';
@@ -8,23 +8,25 @@ import type { Work, WorkEntry } from './work.ts';
 export class PartitionWork<R> {
   readonly partition: OwnedPartition;
   readonly prefix = new CompletedPrefix<WorkEntry<R>>();
-  /** By key; one under '' where the partition has one lane. */
+  /** The queues by record key. Without key ordering there is one, under ''. */
   readonly lanes = new Map<string, WorkLane<R>>();
-  /** Begun and not over. */
+  /** Tasks that have started and not ended. */
   readonly works = new Set<Work<R>>();
-  /** Nothing new of it is begun any more. */
+  /** Whether the partition is being revoked. No new task starts. */
   givenUp = false;
-  /** Its position was moved: what still runs keeps its slot and its lane until it ends, and counts no more. */
+  /**
+   * Whether the position has changed. Running tasks keep their slot and queue, but their results are ignored.
+   */
   moved = false;
   held = false;
-  /** The prefix moved and nobody has been told. */
+  /** Whether the prefix has advanced since the last `done` effect. */
   dirty = false;
 
   constructor(partition: OwnedPartition) {
     this.partition = partition;
   }
 
-  /** The lane of `id`, made when it is not there. */
+  /** Returns the queue with this id, creating it if necessary. */
   lane(id: string): WorkLane<R> {
     const known = this.lanes.get(id);
     if (known !== undefined) return known;

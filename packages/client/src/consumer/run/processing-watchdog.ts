@@ -1,4 +1,4 @@
-// Names handlers that take too long: one timer for all of them, set to the oldest.
+// Reports slow handler calls, using one timer for the oldest call.
 
 import type { Clock, Timer } from '@moldau/runtime';
 
@@ -6,13 +6,12 @@ export class ProcessingWatchdog<W> {
   readonly #clock: Clock;
   readonly #after: number;
   readonly #late: (work: W, elapsed: number) => void;
-  /** When each call began (monotonic ms), oldest first. */
+  /** Monotonic start time of each call, oldest first. */
   readonly #since = new Map<W, number>();
-  /** Calls that have been reported. */
   readonly #reported = new Set<W>();
   #timer: Timer | undefined;
 
-  /** @param late called once for each call that takes longer than `after` ms */
+  /** @param onOverdue called once for each call that runs longer than `after` ms */
   constructor(clock: Clock, after: number, late: (work: W, elapsed: number) => void) {
     this.#clock = clock;
     this.#after = after;

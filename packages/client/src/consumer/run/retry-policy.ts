@@ -1,24 +1,29 @@
-// How often and how soon a handler that failed is called again.
+// The retry policy for failed handler calls.
 
 import type { Random } from '@moldau/runtime';
 
 import { clientError } from '../../errors/kafka-error.ts';
 
-/** Times in ms. */
+/** Controls how a failed handler call is retried. Durations are in milliseconds. */
 export interface RetryOptions {
-  /** Calls of the handler for a record, the first one included. Default: 3. `Infinity` never gives up. */
+  /**
+   * Maximum number of handler calls per record, including the first. `Infinity` retries forever. Default: 3.
+   */
   readonly attempts?: number;
   readonly backoff?: {
-    /** Before the second call. Default: 200. */
+    /** Delay before the first retry, in ms. Default: 200. */
     readonly initial?: number;
-    /** Default: 30,000. */
+    /** Maximum delay before jitter, in ms. Default: 30,000. */
     readonly max?: number;
-    /** Default: 2. */
+    /** Multiplier applied to the delay after each retry. Default: 2. */
     readonly factor?: number;
-    /** A wait is up to this part longer or shorter, so that records which failed together are not tried again together. Default: 0.2. */
+    /**
+     * Random variation as a fraction of the delay, so that records that failed together do not retry
+     * together. Default: 0.2.
+     */
     readonly jitter?: number;
   };
-  /** Whether another call can help. Default: always. */
+  /** Returns whether an error should be retried. Default: all errors are retried. */
   readonly retryIf?: (error: unknown, attempt: number) => boolean;
 }
 
@@ -33,7 +38,7 @@ export class RetryPolicy {
   readonly #retryIf: (error: unknown, attempt: number) => boolean;
   readonly #random: Random;
 
-  /** @throws KafkaError INVALID_ARGUMENT */
+  /** @throws KafkaError INVALID_ARGUMENT if an option is out of range */
   constructor(options: RetryOptions, random: Random) {
     this.#attempts = atLeast(options.attempts ?? 3, 1, 'retry.attempts');
     this.#initial = atLeast(options.backoff?.initial ?? 200, 0, 'retry.backoff.initial');
@@ -44,13 +49,13 @@ export class RetryPolicy {
     this.#random = random;
   }
 
-  /** ms to wait before call `attempt + 1`; undefined: there is none. */
+  /** Returns the delay in ms before the next attempt, or undefined if there should be none. */
   delay(error: unknown, attempt: number): number | undefined {
     if (attempt >= this.#attempts || !this.#retryIf(error, attempt)) return undefined;
     return this.wait(attempt);
   }
 
-  /** The back-off behind failure number `failures`, however many are allowed. */
+  /** Returns the backoff in ms after `failures` failures, ignoring the attempt limit. */
   wait(failures: number): number {
     const full = Math.min(this.#max, this.#initial * this.#factor ** (failures - 1));
     const spread = (this.#random.integer(RANDOM_STEPS) / RANDOM_STEPS) * 2 - 1;

@@ -21,7 +21,7 @@ import type { ProcessingContext, RunContext, RunOptions } from './run-options.ts
 
 type Rec = ConsumerRecord<string, string | null, string>;
 
-/** A partition, and the means to take it away. */
+/** A partition that a test can lose. */
 class FakePartition implements OwnedPartition {
   readonly topic = 't';
   readonly partition: number;
@@ -37,7 +37,7 @@ class FakePartition implements OwnedPartition {
   }
 }
 
-/** Hands out what a test pushes, and writes down what it is told. */
+/** A RecordSource that returns the records a test pushes and logs the calls it receives. */
 class FakeSource implements RecordSource<Rec> {
   readonly said: string[] = [];
   readonly givenBack: number[] = [];
@@ -129,7 +129,7 @@ function record(partition: number, offset: number, key: string | null): Rec {
   return { topic: 't', partition, offset, timestamp: 5, key, value: `v${offset}`, headers, leaderEpoch: 1 };
 }
 
-/** A run over a fake source; each call of the handler waits until the test ends it. */
+/** Runs over a fake source. Each handler call stays pending until the test completes it. */
 class Bench {
   readonly source = new FakeSource();
   readonly clock = new SimulatedClock();

@@ -1,14 +1,20 @@
-// `consumer.run`: takes records, calls the handler as the schedule says, and settles what fails.
+// Implements `consumer.run()`: polls records, calls the handler as the scheduler directs and handles
+// failures.
 //
-//   source.take ──> WorkSchedule ──start──> handler ──> finished
-//        ^              │                      └ failed ─> back-off, again ... ─> otherwise: dead letter | skip | stop
+//   source.poll ──> TaskScheduler ──start──> handler ──> finished
+//        ^              │                       └ failed ─> retry with backoff ─> onFailure: dead letter |
+//                                               skip | stop
 //        └ hold/release └─ done(prefix) ─> source.done ─> commits
 //
-// The end of a run, for whatever reason: nothing is taken any more, handlers in work are told (`ending`) and waited for, then cut off
-// (`signal`), what was taken and not processed goes back to the source, the prefix of each partition is committed, and the promise settles.
+// When a run ends for any reason, it:
+// - stops polling, aborts each handler's `stopSignal` and waits for the handlers;
+// - aborts `signal` for the handlers that exceed `drainTimeout`;
+// - returns unprocessed records to the source and commits each partition's completed prefix.
 //
-// Must stay true: no record counts as processed unless its handler returned, it was skipped on request, or its dead letter was acknowledged;
-// no failure of one record, whatever it is, touches a partition other than its own, unless `stop` was asked for.
+// Invariants:
+// - A record counts as processed only if its handler returned, it was skipped by policy, or its dead letter
+//   was acknowledged.
+// - A failing record affects only its own partition, unless the policy is `stop`.
 
 import type { Timer } from '@moldau/runtime';
 
@@ -26,12 +32,14 @@ import { WorkSchedule } from './work-schedule.ts';
 import type { Work, WorkEntry } from './work.ts';
 
 const DEFAULT_DRAIN_TIMEOUT = 30_000;
-/** From this many failures of a record on, its partition (or key) counts as stalled. */
+/** Failed attempts after which a record is reported as stalled. */
 const STALLED_FROM = 3;
 
 /**
- * Processes records until `options.signal`, the consumer's end, or a failure. Resolves when it was asked to stop and everything is committed.
- * @throws KafkaError that ends the consumer; the handler's own error, unchanged, with `otherwise: 'stop'`
+ * Processes records until `options.signal` is aborted, the consumer closes or a failure stops the run.
+ * Resolves after the final commit.
+ *
+ * @throws KafkaError if the consumer fails, or the handler's error with `onFailure: 'stop'`
  */
 export function runConsumer<R extends ConsumerRecord>(
   source: RecordSource<R>,
@@ -50,10 +58,10 @@ class ConsumerRun<R extends ConsumerRecord> {
   readonly #failed: FailedRecords<R>;
   readonly #calls: HandlerCalls<R>;
   readonly #backoffs = new Map<Work<RunRecord<R>>, Timer>();
-  /** Partitions that were seen, and how to stop listening to their signals. */
+  /** The known partitions, each with a function that removes its abort listener. */
   readonly #partitions = new Map<OwnedPartition, () => void>();
   readonly #ending = new AbortController();
-  /** Asked after every step: calls back when its condition holds. */
+  /** Conditions that are checked after every step. */
   #waiters: { readonly holds: () => boolean; readonly resolve: () => void }[] = [];
   #failure: { readonly error: unknown } | undefined;
   #leaves = false;
@@ -81,7 +89,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     try {
       await this.#takeAll();
       await this.#drain();
-      // Without a group there is nowhere to commit to.
+      // A consumer without a group cannot commit.
       if (this.#context.group !== undefined) await this.#source.commit();
     } catch (error) {
       this.#failure ??= { error };
@@ -111,7 +119,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     }
   }
 
-  /** A record that a serde refused takes its turn like any other. False: `error` is about something else. */
+  /** Schedules a record that failed deserialization like any other. Returns false for any other error. */
   #takeUndecodable(error: unknown): boolean {
     if (!(error instanceof KafkaError) || error.code !== 'DESERIALIZATION_FAILED') return false;
     const skipped = this.#source.skip(error);
@@ -126,7 +134,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     return true;
   }
 
-  /** Does what the schedule says, until it has nothing more to say. */
+  /** Performs the scheduler's effects until there are none left. */
   #apply(): void {
     for (;;) {
       const effects = this.#schedule.drain();
@@ -146,12 +154,13 @@ class ConsumerRun<R extends ConsumerRecord> {
   }
 
   async #process(work: Work<RunRecord<R>>): Promise<void> {
-    // Behind the step that said so: a handler that throws at once must not run inside of another's end.
+    // Yield first, so that a handler never runs synchronously inside `#apply()`.
     await Promise.resolve();
     try {
       if (work.state === 'running') await this.#attempt(work);
     } catch (error) {
-      // No handler is in this path: settling failed, or there is a mistake in here. The record is not processed, so the run cannot go on.
+      // This is a failed dead letter or a bug, not a handler error. The record is unprocessed, so the run
+      // must stop.
       this.#schedule.abandoned(work);
       this.#end({ error });
     }
@@ -171,7 +180,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     }
   }
 
-  /** Whether the handler will be called again later. */
+  /** Schedules a retry if the policy allows one. Returns whether it does. */
   #again(work: Work<RunRecord<R>>, error: unknown): boolean {
     const delay = this.#policy.delay(error, work.attempt);
     if (delay === undefined) return false;
@@ -188,7 +197,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     return true;
   }
 
-  /** The records of a batch each alone: only those which fail alone are settled. */
+  /** Processes a failed batch record by record. Only records that fail on their own go to `onFailure`. */
   async #oneByOne(work: Work<RunRecord<R>>): Promise<void> {
     for (const entry of work.entries) {
       if (work.state !== 'running' || this.#isOutdated(work)) return;
@@ -229,14 +238,14 @@ class ConsumerRun<R extends ConsumerRecord> {
     this.#end({ error });
   }
 
-  /** The position of its partition was moved: the work ends here, and how its handler fared matters to nobody. */
+  /** Ends the task and returns true if its partition's position has changed. */
   #isOutdated(work: Work<RunRecord<R>>): boolean {
     if (!work.lane.partition.moved) return false;
     this.#schedule.finished(work);
     return true;
   }
 
-  /** A partition is seen for the first time: its signal is listened to. */
+  /** Starts listening to a new partition's abort signal. */
   #know(partition: OwnedPartition): void {
     if (this.#partitions.has(partition)) return;
     const lost = (): void => {
@@ -266,7 +275,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     this.#apply();
   }
 
-  /** What is still in work of these partitions counts no more. */
+  /** Aborts the partitions' running calls and ignores their results. */
   #cutOff(partitions: Iterable<OwnedPartition>, reason: unknown): void {
     for (const partition of partitions) {
       this.#calls.abort(partition, reason);
@@ -276,7 +285,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     }
   }
 
-  /** Begins the end of the run. The first failure is the one it ends with. */
+  /** Starts shutting down the run. The first failure is the one that `run()` throws. */
   #end(failure?: { readonly error: unknown }): void {
     this.#failure ??= failure;
     if (this.#ending.signal.aborted) return;
@@ -288,7 +297,7 @@ class ConsumerRun<R extends ConsumerRecord> {
     this.#apply();
   }
 
-  /** Waits for what is in work, as long as `drainTimeout` allows. */
+  /** Waits up to `drainTimeout` for running tasks. */
   async #drain(): Promise<void> {
     const over = new AbortController();
     const timeout = this.#options.drainTimeout ?? DEFAULT_DRAIN_TIMEOUT;

@@ -1,12 +1,14 @@
-// The limits of a run, checked, with their defaults.
-
 import { clientError } from '../../errors/kafka-error.ts';
 import type { RunOptions } from './run-options.ts';
 import type { ProcessingOrder, ScheduleLimits } from './work-schedule.ts';
 
 const ORDERS: readonly ProcessingOrder[] = ['partition', 'key', 'none'];
 
-/** @throws KafkaError INVALID_ARGUMENT that names the option */
+/**
+ * Validates the limits of a run and applies their defaults.
+ *
+ * @throws KafkaError INVALID_ARGUMENT if an option is invalid
+ */
 export function checkedLimits(options: RunOptions<never>): ScheduleLimits {
   if (typeof options.handler !== 'function')
     throw clientError('INVALID_ARGUMENT', 'run needs a handler: a function');

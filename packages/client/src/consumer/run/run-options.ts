@@ -1,4 +1,4 @@
-// What `consumer.run` takes: the handler, and what happens around it. All times are in ms.
+// Options of `consumer.run()`. Durations are in milliseconds.
 
 import type { Clock, Random } from '@moldau/runtime';
 
@@ -7,51 +7,68 @@ import type { RetryOptions } from './retry-policy.ts';
 import type { StalledWork } from './stalled-work.ts';
 import type { ProcessingOrder } from './work-schedule.ts';
 
-/** Of one call of a handler. */
+/** The context of one handler call. */
 export interface ProcessingContext {
   /**
-   * Aborted when the outcome counts no more: the partition is another's, or the time to give it up is over, or its position was moved (a seek; reason
-   * POSITION_MOVED). Pass it on to what can be cancelled.
+   * Aborted when the result will be ignored: the partition was lost, the time to revoke it ran out, or its
+   * position changed (reason POSITION_MOVED). Pass it to cancellable operations.
    */
   readonly signal: AbortSignal;
   /**
-   * Aborted when the partition is about to be given up or the run to stop: a handler may go on (it is waited for, and its record counts), or
-   * throw to end early, and its record is read again by whoever has the partition next.
+   * Aborted when the partition is being revoked or the run is stopping. The handler may still finish, and its
+   * record then counts as processed. If it throws instead, the record is redelivered to the partition's next
+   * owner.
    */
   readonly ending: AbortSignal;
-  /** 1 for the first call. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number;
 }
 
-/** `report`: a message on `moldau.processing`, and the consumer's status is `stalled`. `leave`: the run ends as well and the member leaves its group. */
+/**
+ * Detects slow handlers. `report` publishes an event on `moldau.processing` and sets the consumer's status to
+ * `stalled`. `leave` also fails the run and leaves the group.
+ */
 export interface WatchdogOptions {
-  /** ms that one call of the handler may take. Default: 300,000. `Infinity`: any. */
+  /**
+   * Time in ms after which a handler call counts as slow. `Infinity` disables the watchdog. Default: 300,000.
+   */
   readonly after?: number;
-  /** Default: `report`. Nothing else ever takes a partition from a handler that is slow. */
+  /**
+   * What to do about a slow handler. Default: `report`. Unlike with `max.poll.interval.ms`, slowness alone
+   * does not remove the member from its group.
+   */
   readonly action?: 'report' | 'leave';
 }
 
 interface CommonRunOptions {
-  /** Calls of the handler at the same time. Default: 1. */
+  /** Maximum number of concurrent handler calls. Default: 1. */
   readonly concurrency?: number;
   /**
-   * `partition`: one record of a partition at a time; `key`: one record of a key at a time, keys side by side (records without key keep the
-   * order of their partition); `none`: any. Default: `partition`.
+   * The ordering guarantee. Default: `partition`.
+   * - `partition`: one record per partition at a time.
+   * - `key`: one record per key at a time. Records without a key keep their partition order.
+   * - `none`: no ordering.
    */
   readonly order?: ProcessingOrder;
   readonly retry?: RetryOptions;
-  /** What becomes of a record that failed in all attempts, or that a serde refused. Default: `stop`: the run ends with the error. */
+  /**
+   * What to do with a record that fails all attempts or cannot be deserialized: send a `deadLetter()`, `skip`
+   * it or `stop`. Default: `stop`, which makes `run()` throw the error.
+   */
   readonly otherwise?: DeadLetter | 'skip' | 'stop';
   readonly watchdog?: WatchdogOptions;
-  /** Ends the run: nothing new begins, what is in work is waited for, the prefix is committed. */
+  /** Stops the run gracefully: no new call starts, running calls finish and their offsets are committed. */
   readonly signal?: AbortSignal;
-  /** ms that a run which ends waits for handlers. Default: 30,000. */
+  /** Maximum time in ms that a stopping run waits for handlers. Default: 30,000. */
   readonly drainTimeout?: number;
-  /** Records taken and not finished, over all partitions. Default: 2,000. */
+  /** Maximum number of polled but unfinished records, across all partitions. Default: 2,000. */
   readonly maxRecords?: number;
-  /** The same in bytes (an estimate). Default: 32 MiB. */
+  /** Maximum estimated size of those records, in bytes. Default: 32 MiB. */
   readonly maxBytes?: number;
-  /** Records of one partition that may be taken ahead of its committed prefix. Default: 250. */
+  /**
+   * Maximum number of records of one partition that are polled beyond its first unfinished record. Default:
+   * 250.
+   */
   readonly maxRecordsOfPartition?: number;
 }
 
@@ -61,28 +78,31 @@ export interface RunEach<R> extends CommonRunOptions {
 }
 
 export interface RunBatches<R> extends CommonRunOptions {
-  /** Consecutive records of one partition (or key). One that fails in all attempts is handed over again record by record; what fails alone goes to `otherwise`. */
+  /**
+   * Processes consecutive records of one partition or key. A batch that fails all attempts is retried record
+   * by record, and records that still fail go to `onFailure`.
+   */
   readonly handler: (records: readonly R[], context: ProcessingContext) => unknown;
   readonly batch: {
-    /** At most so many. Never waits for more. */
+    /** Maximum batch size. The run never waits to fill a batch. */
     readonly records: number;
   };
 }
 
 export type RunOptions<R> = RunEach<R> | RunBatches<R>;
 
-/** The consumer around a run. */
+/** What a run needs from its consumer. */
 export interface RunContext {
   readonly clientId: string;
   readonly group: string | undefined;
   readonly clock: Clock;
   readonly random: Random;
-  /** Beside its source, who closes together with the consumer: the client. */
+  /** The client's cluster, so that closing the client from a handler is detected. */
   readonly owner?: object;
-  /** Of the client: where dead letters go when `deadLetter` names no producer. Asked at the first one. */
+  /** Provides the default dead-letter producer. Called for the first dead letter. */
   readonly deadLetters?: () => DeadLetterProducer;
-  /** Is told what is in the way, for `consumer.status`. */
+  /** Collects stall reasons for `consumer.status`. */
   readonly stalled: StalledWork;
-  /** The member leaves its group (watchdog `leave`). */
+  /** Leaves the group, for the watchdog's `leave` action. */
   readonly leave?: () => Promise<void>;
 }

@@ -1,10 +1,11 @@
-// A record as `run` handles it: one that was decoded, or one that a serde refused. Both are processed in their turn and fail the same way.
+// The records that `run()` schedules. Records that failed deserialization are scheduled in order like any
+// other.
 
 import type { ConsumerRecord } from '../../record.ts';
 import type { RawRecord, RecordSource, SkippedRecord } from '../record-source.ts';
 import type { RecordTraits } from './work-schedule.ts';
 
-/** A record that a serde refused. */
+/** A record that failed deserialization. */
 export class UndecodableRecord {
   readonly raw: RawRecord;
   readonly error: unknown;
@@ -25,12 +26,12 @@ export class UndecodableRecord {
 
 export type RunRecord<R> = R | UndecodableRecord;
 
-/** What a record takes up beside its key and value. */
+/** Estimated memory of a record apart from its key and value. */
 const RECORD_OVERHEAD = 200;
-/** Of a key or value that is neither bytes nor text: its bytes are gone. */
+/** Estimated memory of a deserialized object, whose size is unknown. */
 const OBJECT_ESTIMATE = 500;
 
-/** How the schedule sees the records of `source`. Lanes are told by the bytes of the key, whatever it was decoded to. */
+/** Adapts records for the scheduler. Queues are keyed by the raw key bytes, not the deserialized key. */
 export function runRecordTraits<R extends ConsumerRecord>(
   source: RecordSource<R>,
 ): RecordTraits<RunRecord<R>> {
@@ -54,7 +55,7 @@ function estimate(part: unknown): number {
   return typeof part === 'object' && part !== null ? OBJECT_ESTIMATE : 8;
 }
 
-/** What diagnostics say about a record. */
+/** Returns the record fields for diagnostics events. */
 export function recordOf(
   record: ConsumerRecord | UndecodableRecord,
 ): Pick<ConsumerRecord, 'topic' | 'partition' | 'offset' | 'key' | 'headers'> {

@@ -1,13 +1,13 @@
-// What is in the way of a run, for the consumer's status: the last word about each piece of work, until it goes on or is over.
+// Holds the latest stall reason of each task, for the consumer's status.
 //
-// Must stay true: nothing is told of work that does not matter any more, whatever became of it (finished, given up, lost, its position moved).
+// Invariants: a task that has ended or whose position has changed is never reported.
 
 import type { Work } from './work.ts';
 
 export class StalledWork {
   readonly #whys = new Map<Work<unknown>, string>();
 
-  /** The oldest reason that still holds; undefined: nothing is in the way. */
+  /** The oldest current stall reason, or undefined if there is none. */
   get why(): string | undefined {
     for (const [work, why] of this.#whys) {
       if (work.state !== 'over' && !work.lane.partition.moved) return why;

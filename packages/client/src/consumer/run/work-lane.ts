@@ -1,16 +1,16 @@
-// Records that must be processed one after the other: those of a partition, or of one key of it. With order `none` a partition has one
-// lane as well, which does not hold back its next record.
+// A queue of records that must be processed in order: those of one partition or one key. With order `none`, a
+// partition's queue does not wait for its running records.
 
 import type { PartitionWork } from './partition-work.ts';
 import type { WorkEntry } from './work.ts';
 
 export class WorkLane<R> {
   readonly partition: PartitionWork<R>;
-  /** Of the key; empty where a partition has one lane. */
+  /** The record key, or empty if the partition has a single queue. */
   readonly id: string;
-  /** A record of it is in work (or waits to be tried again), and the next one waits for it. */
+  /** Whether a task from this queue is running or awaiting a retry, which blocks the next one. */
   busy = false;
-  /** In the list of lanes that have something to start. */
+  /** Whether the queue is in the scheduler's ready set. */
   queued = false;
   #entries: WorkEntry<R>[] = [];
   #head = 0;
@@ -28,7 +28,7 @@ export class WorkLane<R> {
     this.#entries.push(entry);
   }
 
-  /** The next records, at most `max`. */
+  /** Removes and returns up to `max` records. */
   shift(max: number): WorkEntry<R>[] {
     const taken = this.#entries.slice(this.#head, this.#head + max);
     this.#head += taken.length;

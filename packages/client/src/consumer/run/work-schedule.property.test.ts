@@ -1,4 +1,5 @@
-// Any order of completions, failures, back-offs, revocations, seeks: the invariants of the schedule hold after every step.
+// Property test: the scheduler's invariants hold after every step of any sequence of completions, failures,
+// retries, revocations and seeks.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -57,12 +58,12 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 
-/** Plays the steps against the schedule and checks every effect against what is known outside of it. */
+/** Applies steps to the scheduler and checks each effect against an independent model. */
 class Model {
   readonly limits: ScheduleLimits;
   readonly schedule: WorkSchedule<Fake>;
   readonly partitions: OwnedPartition[] = [];
-  /** Per owned partition: the offsets taken and those finished. */
+  /** For each partition handle, the polled records and the finished offsets. */
   readonly taken = new Map<OwnedPartition, Fake[]>();
   readonly finished = new Map<OwnedPartition, Set<number>>();
   readonly started = new Map<OwnedPartition, Set<number>>();
@@ -169,14 +170,14 @@ class Model {
     this.live.add(work);
     for (const other of this.live) {
       if (other === work || other.state === 'over') continue;
-      // Of the same partition, whatever its position was then.
+      // Compare by partition number, including earlier positions.
       if (other.lane.partition.partition.partition !== partition.partition) continue;
       if (this.limits.order === 'partition') assert.fail('two records of one partition at once');
       if (this.limits.order === 'key')
         assert.notEqual(other.entries[0]!.record.key, work.entries[0]!.record.key);
     }
     if (this.limits.order === 'none' || work.attempt > 1) return;
-    // Within its lane, records begin in order: all of the lane before it have begun.
+    // Within a queue, all earlier records must have finished.
     for (const record of this.taken.get(partition)!) {
       if (record.offset >= work.entries[0]!.offset) break;
       if (this.limits.order === 'partition' || record.key === work.entries[0]!.record.key)
@@ -197,7 +198,7 @@ class Model {
         assert(finished.has(record.offset), 'done passed a record that is not finished');
   }
 
-  /** Ends everything, and sees that nothing was left behind. */
+  /** Finishes all tasks and checks that nothing is left. */
   settle(): void {
     for (;;) {
       const work = [...this.live].find((one) => one.state !== 'over' && one.state !== 'ready');

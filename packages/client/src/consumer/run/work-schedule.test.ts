@@ -23,7 +23,7 @@ function owned(topic: string, partition: number): OwnedPartition {
   return { topic, partition, signal: new AbortController().signal };
 }
 
-/** The schedule and everything it said, as lines of text. */
+/** Wraps a scheduler and records its effects as text. */
 class Transcript {
   readonly schedule: WorkSchedule<Fake>;
   readonly running = new Map<string, Work<Fake>>();
@@ -75,7 +75,7 @@ class Transcript {
     return this;
   }
 
-  /** What was said since the last call. */
+  /** Returns the effects since the last call. */
   said(): string[] {
     return this.lines.splice(0);
   }

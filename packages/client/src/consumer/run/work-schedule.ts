@@ -1,23 +1,23 @@
-// Which record is processed when: the pure part of `run`. It is told what was taken from the source and how each piece of work ended, and
-// says what to start, what may be committed and which partitions to hold.
+// The scheduler of `run()`, without I/O. It receives polled records and task outcomes. It emits which tasks
+// to start, which offsets are committable and which partitions to hold.
 //
-//   taken ──> lanes ──start──> running ──finished──> prefix of the partition ──done──> commits
-//               ^                 │
-//               └─── held while its partition has its share in work
+//   polled ──> queues ──start──> running ──finished──> completed prefix ──done──> commits
 //
-// Order: `partition` one lane a partition, `key` one lane a key of a partition, `none` one lane that does not wait for its own records. A null
-// key is a key like others: records without keys keep the order of their partition, since that is the only order anybody can have meant.
+// Order `partition` uses one queue per partition and `key` one per key. `none` uses one queue that does not
+// wait for running records. Records with a null key share a queue, so they keep their partition order.
 //
-// Memory: at most `maxRecords` and `maxBytes` are taken and not finished, plus one take of each partition. Full means that only partitions with
-// nothing in work bring a record more, so that stuck partitions fill the budget and still stop nobody else.
+// Unfinished records are limited by `maxRecords` and `maxBytes`, plus one poll per partition. At the limit, a
+// partition with no unfinished record may still poll one. Stuck partitions can therefore fill the budget
+// without blocking others.
 //
-// A position that is moved (a seek): what waits is dropped, what runs is waited for, as far as its lane goes, and counts no more.
+// After a seek, queued records are dropped and the results of running tasks are ignored. The new position's
+// queue waits until the old task with the same key has ended.
 //
-//   lane of the old position    running ────────────> ended
-//   lane of the new one                   (waits)     └──> start
-//
-// Must stay true: a partition's `done` never passes a record that is not finished; two records of one lane never run at once (but for `none`);
-// at most `concurrency` works run; every entry taken is started, unless its partition is given up.
+// Invariants:
+// - A partition's `done` offset never passes an unfinished record.
+// - Two records of one queue never run concurrently, except with order `none`.
+// - At most `concurrency` tasks run at a time.
+// - Every polled record starts unless its partition is revoked.
 
 import assert from 'node:assert/strict';
 
@@ -29,24 +29,24 @@ import type { Work, WorkEntry } from './work.ts';
 export type ProcessingOrder = 'partition' | 'key' | 'none';
 
 export interface ScheduleLimits {
-  /** Works that run at the same time. */
+  /** Maximum number of running tasks. */
   readonly concurrency: number;
   readonly order: ProcessingOrder;
-  /** Records of a work. */
+  /** Maximum number of records per task. */
   readonly batch: number;
-  /** Taken and not finished, over all partitions. */
+  /** Maximum number of unfinished records across all partitions. */
   readonly maxRecords: number;
   readonly maxBytes: number;
-  /** Taken and not behind the prefix, of one partition. */
+  /** Maximum number of records beyond one partition's completed prefix. */
   readonly maxRecordsOfPartition: number;
 }
 
-/** What the schedule needs to know of a record. */
+/** Accessors for the record properties that the scheduler needs. */
 export interface RecordTraits<R> {
   offset(record: R): number;
-  /** The same for records of one key. Asked with order `key` only. */
+  /** Returns an id that is equal for records with the same key. Used only with order `key`. */
   lane(record: R): string;
-  /** An estimate of its memory. */
+  /** Returns the record's estimated memory size. */
   bytes(record: R): number;
 }
 
@@ -55,27 +55,27 @@ export type ScheduleEffect<R> =
   | { readonly kind: 'done'; readonly partition: OwnedPartition; readonly nextOffset: number }
   | { readonly kind: 'hold'; readonly partition: OwnedPartition }
   | { readonly kind: 'release'; readonly partition: OwnedPartition }
-  /** It waited to be tried again, and is not any more. */
+  /** Cancels the pending retry of a task. */
   | { readonly kind: 'cancel'; readonly work: Work<R> };
 
 export class WorkSchedule<R> {
   readonly #limits: ScheduleLimits;
   readonly #traits: RecordTraits<R>;
   readonly #partitions = new Map<OwnedPartition, PartitionWork<R>>();
-  /** Given up or lost. A take that was under way may still bring records of them. */
+  /** Revoked or lost partitions. A poll in progress may still return their records. */
   readonly #closed = new WeakSet<OwnedPartition>();
-  /** Lanes with something to start, in turn. */
+  /** Queues with a task to start, in round-robin order. */
   readonly #readyLanes = new Set<WorkLane<R>>();
-  /** Works whose back-off is over: they go before anything new. */
+  /** Tasks whose backoff has ended. They start before new tasks. */
   readonly #readyWorks = new Set<Work<R>>();
   readonly #dirty = new Set<PartitionWork<R>>();
-  /** Works that run, of positions that were moved. */
+  /** Running tasks from before a position change. */
   readonly #outdated = new Set<Work<R>>();
   #effects: ScheduleEffect<R>[] = [];
   #running = 0;
   #records = 0;
   #bytes = 0;
-  /** The budget is used up; ends when half of it is free again. */
+  /** Set when the budget is exhausted, and cleared when half of it is free. */
   #full = false;
   #stopped = false;
 
@@ -85,12 +85,12 @@ export class WorkSchedule<R> {
     this.#traits = traits;
   }
 
-  /** Works that hold a slot. */
+  /** Number of tasks that hold a concurrency slot. */
   get running(): number {
     return this.#running;
   }
 
-  /** Records that were taken and are not finished. */
+  /** Number of unfinished records. */
   get records(): number {
     return this.#records;
   }
@@ -99,25 +99,25 @@ export class WorkSchedule<R> {
     return this.#bytes;
   }
 
-  /** How many records to ask the source for next. */
+  /** Number of records to request in the next poll. */
   get takeSize(): number {
     if (this.#full) return 1;
     return Math.max(1, Math.min(this.#limits.maxRecordsOfPartition, this.#limits.maxRecords - this.#records));
   }
 
-  /** Works of the partition that are not over, those of earlier positions too. */
+  /** Returns the number of active tasks of a partition, including those of earlier positions. */
   inWork(partition: OwnedPartition): number {
     return (this.#partitions.get(partition)?.works.size ?? 0) + this.#outdatedOf(partition).length;
   }
 
-  /** The same of all partitions. */
+  /** Number of active tasks across all partitions. */
   get allInWork(): number {
     let sum = this.#outdated.size;
     for (const partition of this.#partitions.values()) sum += partition.works.size;
     return sum;
   }
 
-  /** What follows from the inputs since the last call, in order. */
+  /** Returns the effects since the last call, in order. */
   drain(): readonly ScheduleEffect<R>[] {
     for (const partition of this.#dirty) {
       const { next } = partition.prefix;
@@ -130,7 +130,7 @@ export class WorkSchedule<R> {
     return effects;
   }
 
-  /** Records came from the source. Those of a partition that was given up are left: they were never begun. */
+  /** Adds polled records. Records of a revoked partition are ignored. */
   taken(taken: TakenRecords<R>): void {
     const owned = taken.partition;
     if (this.#stopped || this.#closed.has(owned) || owned.signal.aborted) return;
@@ -146,7 +146,7 @@ export class WorkSchedule<R> {
     this.#startWhatMay();
   }
 
-  /** One entry of a work that runs is finished, and the work goes on with the others. */
+  /** Marks one record of a running task as finished. */
   finishedEntry(work: Work<R>, entry: WorkEntry<R>): void {
     if (work.state === 'over' || entry.finished) return;
     const { partition } = work.lane;
@@ -157,7 +157,7 @@ export class WorkSchedule<R> {
     this.#setHeld(partition);
   }
 
-  /** The work is done with: its records count as processed. */
+  /** Ends a task and marks its records as processed. */
   finished(work: Work<R>): void {
     if (work.state === 'over') return;
     for (const entry of work.entries) this.finishedEntry(work, entry);
@@ -165,7 +165,7 @@ export class WorkSchedule<R> {
     this.#startWhatMay();
   }
 
-  /** The handler failed and is to be called again later: the slot is free meanwhile, the lane is not. */
+  /** Parks a failed task until its retry. This frees its slot but keeps its queue blocked. */
   waits(work: Work<R>): void {
     if (work.state === 'over') return;
     assert(work.state === 'running');
@@ -178,7 +178,7 @@ export class WorkSchedule<R> {
     this.#startWhatMay();
   }
 
-  /** The back-off is over. */
+  /** Makes a parked task ready after its backoff. */
   retry(work: Work<R>): void {
     if (work.state !== 'waiting') return;
     work.state = 'ready';
@@ -187,7 +187,7 @@ export class WorkSchedule<R> {
     this.#startWhatMay();
   }
 
-  /** Its dead letter is under way: the slot is free, the lane is not. */
+  /** Marks a task as being handled by `onFailure`. This frees its slot but keeps its queue blocked. */
   settles(work: Work<R>): void {
     if (work.state === 'over') return;
     assert(work.state === 'running');
@@ -196,7 +196,7 @@ export class WorkSchedule<R> {
     this.#startWhatMay();
   }
 
-  /** The work ends without its records being processed: nothing behind them is committed any more. Its partition ends with it. */
+  /** Ends a task with unprocessed records, and stops its partition so that no later offset is committed. */
   abandoned(work: Work<R>): void {
     if (work.state === 'over') return;
     const { partition } = work.lane;
@@ -205,7 +205,7 @@ export class WorkSchedule<R> {
     this.#startWhatMay();
   }
 
-  /** Begins nothing more of the partition; what runs may end and counts. */
+  /** Starts no more tasks for the partition. Running tasks may still finish and count. */
   giveUp(owned: OwnedPartition): void {
     this.#closed.add(owned);
     const partition = this.#partitions.get(owned);
@@ -224,7 +224,7 @@ export class WorkSchedule<R> {
     this.#setFull();
   }
 
-  /** The partition is another's: what still runs of it counts no more. */
+  /** Removes a partition and ignores the results of its running tasks. */
   forget(owned: OwnedPartition): void {
     this.#closed.add(owned);
     for (const work of this.#outdatedOf(owned)) this.#end(work);
@@ -239,7 +239,10 @@ export class WorkSchedule<R> {
     this.#startWhatMay();
   }
 
-  /** The partition is read from elsewhere: nothing of what was taken counts any more, and what replaces it waits for what still runs. */
+  /**
+   * Handles a position change. Polled records are discarded, and new ones wait for the tasks that are still
+   * running.
+   */
   moved(owned: OwnedPartition): void {
     this.giveUp(owned);
     const partition = this.#partitions.get(owned);
@@ -251,12 +254,12 @@ export class WorkSchedule<R> {
     this.#startWhatMay();
   }
 
-  /** What still runs of positions that were moved is not waited for any more. */
+  /** Stops waiting for tasks from earlier positions. */
   forgetMoved(): void {
     for (const work of this.#outdated) this.#end(work);
   }
 
-  /** Begins nothing more at all. */
+  /** Starts no more tasks for any partition. */
   stop(): void {
     this.#stopped = true;
     for (const owned of this.#partitions.keys()) this.giveUp(owned);
@@ -311,7 +314,7 @@ export class WorkSchedule<R> {
     this.#effects.push({ kind: 'start', work });
   }
 
-  /** The work is over: its slot and its lane are free; entries that are not finished never will be. */
+  /** Frees a task's slot and queue, and drops its unfinished records. */
   #end(work: Work<R>): void {
     const { lane } = work;
     if (work.state === 'running') this.#running--;
@@ -335,7 +338,7 @@ export class WorkSchedule<R> {
     return this.#outdatedOf(partition.partition).some(({ lane }) => lane.id === id);
   }
 
-  /** A work of an earlier position is over: the lane that took the place of its own goes on. */
+  /** Unblocks the queue that replaced the queue of an outdated task. */
   #freeSuccessors(before: WorkLane<R>): void {
     for (const [owned, partition] of this.#partitions) {
       const lane = isSamePlace(owned, before.partition.partition)
@@ -360,7 +363,7 @@ export class WorkSchedule<R> {
     for (const partition of this.#partitions.values()) this.#setHeld(partition);
   }
 
-  /** Holds a partition that has its share, and lets it go when half of that is finished. */
+  /** Holds a partition at its limit, and releases it once half of its records are finished. */
   #setHeld(partition: PartitionWork<R>): void {
     if (partition.givenUp) return;
     const share = this.#full ? 1 : this.#limits.maxRecordsOfPartition;
@@ -386,5 +389,5 @@ function isSamePlace(a: OwnedPartition, b: OwnedPartition): boolean {
 }
 
 function ignore(): void {
-  // The schedule has already counted the record as finished.
+  // The scheduler has already counted the record as finished.
 }

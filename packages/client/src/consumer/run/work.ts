@@ -1,23 +1,23 @@
-// A piece of work: one record (or a batch of consecutive ones of a lane), from being taken to being finished.
+// A task is one record, or one batch of consecutive records from a queue.
 //
-//                 slot free              handler failed, back-off
-//   (in its lane) ────────> running ──────────────────────────────> waiting
-//                             │  ^                                     │ time is over
+//                 slot free                  handler failed
+//   (queued) ─────────────> running ──────────────────────────────> waiting
+//                             │  ^                                     │ backoff ends
 //                             │  └──────────── ready <─────────────────┘
-//                             │ attempts used up: dead letter under way
-//                             ├───────────────> settling ──┐
-//                             │ done                       │ acknowledged
-//                             v                            v
-//                            over <────────────────────────┘          also from every state: given up, lost
+//                             │ attempts exhausted
+//                             ├───────────────> recovering ──┐
+//                             │ success                      │ dead letter acknowledged
+//                             v                              v
+//                           ended <──────────────────────────┘     also from any state on revocation or loss
 //
-// `running` alone takes one of the `concurrency` slots: what waits for its back-off or its dead letter holds up its own lane only.
+// Only `running` occupies a `concurrency` slot. A waiting or recovering task blocks only its own queue.
 
 import type { PendingOffset } from './completed-prefix.ts';
 import type { WorkLane } from './work-lane.ts';
 
 export interface WorkEntry<R> extends PendingOffset {
   readonly record: R;
-  /** An estimate of what the record takes up in memory. */
+  /** Estimated memory size of the record. */
   readonly bytes: number;
 }
 
@@ -25,9 +25,9 @@ export type WorkState = 'ready' | 'running' | 'waiting' | 'settling' | 'over';
 
 export interface Work<R> {
   readonly lane: WorkLane<R>;
-  /** Consecutive records of the lane, at least one. */
+  /** At least one record. */
   readonly entries: readonly WorkEntry<R>[];
   state: WorkState;
-  /** 1 for the first. */
+  /** The attempt number, starting at 1. */
   attempt: number;
 }

@@ -1,18 +1,17 @@
-// The memory that batches are built in: bounded in bytes, and used again after the acknowledgement.
+// A bounded pool of batch buffers, like `BufferPool` in the Java client.
 //
-//   2 KB, 8 KB, 32 KB ... batchSize    sizes that are kept; a batch begins small and moves to the next size when it is full
-//   anything larger                    one record that is larger than a batch: made to measure, not kept
+// Buffers of 2 KB, 8 KB, 32 KB and so on up to `batchSize` are pooled. A batch starts small and moves to the
+// next size when it is full. A larger record gets an exact buffer that is not pooled. Used and pooled bytes
+// together stay within the limit.
 //
-//   limit >= used (by batches) + kept (free, by size)
-//
-// Must stay true: a buffer comes back with `reusable` only when its bytes have left for the network for certain, or never will: after an
-// answer, or if it was never sent. Otherwise a dying connection could still send what the next batch writes there.
+// Invariants: a buffer is released as `reusable` only after a response, or if it was never sent. Otherwise a
+// dying connection could still send the bytes of the next batch.
 
 const SMALLEST = 2048;
 const GROWTH = 4;
 
 export class BatchMemory {
-  /** Bytes. */
+  /** The limit, in bytes. */
   readonly limit: number;
   readonly #sizes: number[] = [];
   readonly #free: Uint8Array[][] = [];
@@ -26,12 +25,12 @@ export class BatchMemory {
     for (let index = 0; index < this.#sizes.length; index++) this.#free.push([]);
   }
 
-  /** Bytes that batches hold. */
+  /** Bytes held by batches. */
   get used(): number {
     return this.#used;
   }
 
-  /** A buffer of at least `size` bytes; undefined when there is no room. */
+  /** Returns a buffer of at least `size` bytes, or undefined if the pool is exhausted. */
   take(size: number): Uint8Array | undefined {
     const index = this.#sizes.findIndex((one) => one >= size);
     const whole = index < 0 ? size : this.#sizes[index]!;
@@ -43,7 +42,6 @@ export class BatchMemory {
     return kept;
   }
 
-  /** Gives a buffer back. */
   release(buffer: Uint8Array, reusable: boolean): void {
     const size = buffer.length;
     this.#used -= size;
@@ -53,7 +51,10 @@ export class BatchMemory {
     this.#kept += size;
   }
 
-  /** Counts `bytes` that were made elsewhere (what a compressor returned), even beyond the limit: they replace more than they are. */
+  /**
+   * Accounts for memory allocated elsewhere, such as compressor output. It may exceed the limit because it
+   * replaces a larger buffer.
+   */
   adopt(bytes: number): void {
     this.#used += bytes;
   }
@@ -63,7 +64,7 @@ export class BatchMemory {
   }
 
   #make(size: number): Uint8Array {
-    // Free buffers of sizes that are not asked for make way.
+    // Drop pooled buffers of other sizes to stay within the limit.
     for (const list of this.#free) {
       while (this.#used + this.#kept + size > this.limit && list.length > 0) this.#kept -= list.pop()!.length;
     }

@@ -1,4 +1,4 @@
-// The promises of single sends: each gets what became of its own record, in order, also when their batch was cut in two on the way.
+// Tests that each `send()` promise gets its own record's result, in order, even after a batch split.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 

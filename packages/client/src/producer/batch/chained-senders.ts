@@ -1,24 +1,23 @@
-// The promises of the records of one batch that were sent one by one (`send`), as cheap as a promise can be: each is chained to one promise of
-// the batch, with one handler for all of them.
+// The `send()` promises of one batch. Each is derived from a single batch promise with a shared handler.
 //
-//   settled ──then(tell)──> promise of the first record
-//           ──then(tell)──> promise of the second
-//           ...                                          handlers run in the order in which they were attached: `tell` counts
+//   settled ──then(nextResult)──> promise of record 0
+//           ──then(nextResult)──> promise of record 1
+//           ...                   handlers run in attachment order, so `nextResult` only has to count
 //
-// A promise with settlers of its own is three more objects (two functions and what they share), which live as long as the record is under way: with
-// thousands of records under way that doubles what the garbage collector copies, and the memory it takes for it. For the same reason indexes and
-// timestamps are kept for whole runs: of records that follow each other and were sent at the same ms.
+// A promise with its own resolve and reject functions costs three more long-lived objects, which doubles the
+// GC work with thousands of records in flight. For the same reason, consecutive records with the same
+// timestamp are stored as one run.
 //
-// Must stay true: `settle` is called once; until then nobody is told, afterwards all are, in the order of their records.
+// Invariants: `settle()` is called once. All promises then settle in record order.
 
 import type { StoredRecord } from '../../record.ts';
 
-/** What became of a record: where it is stored, or who will tell. Throws what its promise is rejected with. */
+/** Returns a record's result, or throws its error. */
 export type RecordOutcome = (index: number, timestamp: number) => StoredRecord | Promise<StoredRecord>;
 
-/** Senders whose records follow each other in the batch and have the same timestamp. */
+/** Consecutive records with the same timestamp. */
 interface Run {
-  /** Of the first record, in the batch. */
+  /** Index of the first record in the batch. */
   readonly index: number;
   readonly timestamp: number;
   count: number;
@@ -28,7 +27,7 @@ export class ChainedSenders {
   readonly #runs: Run[] = [];
   #settle: () => void = () => {};
   readonly #settled = new Promise<void>((resolve) => (this.#settle = resolve));
-  /** The run that is told now, and how many of it have been told. */
+  /** The run being resolved. `#resolvedInRun` counts its resolved records. */
   #run = 0;
   #told = 0;
   #outcome: RecordOutcome | undefined;
@@ -42,7 +41,7 @@ export class ChainedSenders {
     return this.#outcome!(run.index + this.#told++, run.timestamp);
   };
 
-  /** The promise of the record `index` of the batch. */
+  /** Returns the promise for the record at `index`. */
   add(index: number, timestamp: number): Promise<StoredRecord> {
     const runs = this.#runs;
     const last = runs.length === 0 ? undefined : runs[runs.length - 1]!;
@@ -51,18 +50,18 @@ export class ChainedSenders {
     return this.#settled.then(this.#tell);
   }
 
-  /** Tells all, soon. */
+  /** Settles all promises asynchronously. */
   settle(outcome: RecordOutcome): void {
     this.#outcome = outcome;
     this.#settle();
   }
 
-  /** Calls back when all have been told. */
+  /** Calls `callback` after all promises have settled. */
   whenTold(then: () => void): void {
     void this.#settled.then(then);
   }
 
-  /** Calls back for every sender of the records `[first, first + count)`. */
+  /** Calls `callback` for each promise of the records `[first, first + count)`. */
   each(first: number, count: number, callback: (index: number, timestamp: number) => void): void {
     for (const run of this.#runs) {
       const from = Math.max(run.index, first);

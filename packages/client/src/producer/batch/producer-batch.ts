@@ -1,13 +1,15 @@
-// One batch on its way to one partition: its bytes, its number, and whom to tell what became of its records.
+// One batch for one partition: its bytes, its sequence and the callers that wait for its records.
 //
-//   filling ──close()──> closed ──compress──> sealed ──number()──> sent, retried … ──> settled
-//                          └──── no compression ──^
+//   open ──> closed ──compress──> sealed ──setSequence()──> sent, retried … ──> settled
+//               └── no compression ──^
 //
-// A record's sender waits in one of three ways: by a promise chained to the batch (`send`), by settlers of its own (it had to wait for memory before),
-// or as one of a RecordGroup (`sendMany`). Nothing but that promise is made per record.
+// A caller waits in one of three ways: with a shared promise (`send()`), with its own callbacks (a `send()`
+// that had to wait for memory) or through a RecordGroup (`sendMany()`).
 //
-// Must stay true: senders are told once. Once numbered, the records of a batch do not change, whatever happens; the number may, when the
-// identity allows it.
+// Invariants:
+// - Each caller is notified exactly once.
+// - The records never change once the batch has a sequence. The sequence may change if the identity allows
+//   it.
 
 import type { CodecName } from '@moldau/protocol/compression/codec.ts';
 import { codecId } from '@moldau/protocol/compression/codec.ts';
@@ -29,7 +31,7 @@ import { RecordBatchBuffer } from './record-batch-buffer.ts';
 export type Resolve = (stored: StoredRecord) => void;
 export type Reject = (error: KafkaError) => void;
 
-/** Consecutive records of one group in a batch. */
+/** Consecutive records of one RecordGroup. */
 interface Run {
   readonly group: RecordGroup;
   readonly first: number;
@@ -39,28 +41,28 @@ interface Run {
 export class ProducerBatch {
   readonly topic: string;
   readonly partition: number;
-  /** `monotonic` time. */
+  /** Monotonic time, in ms. */
   readonly createdAt: number;
   readonly deadline: number;
   readonly records: RecordBatchBuffer;
   closed = false;
-  /** What is sent: undefined until the batch is closed and, if asked, compressed. */
+  /** The bytes to send. Undefined until the batch is sealed. */
   payload: Uint8Array | undefined;
   codec: CodecName = 'none';
   producer: IdAndEpoch | undefined;
   sequence = -1;
-  /** Which one it is among the numbered batches of its partition. */
+  /** The batch's position among the sequenced batches of its partition. */
   place = -1;
   inFlight = false;
-  /** The request that it is in flight with has been given to a connection; before, it only waits for one. */
+  /** Whether the current request has been handed to a connection. */
   left = false;
-  /** Requests with it that left, or may still. */
+  /** Number of requests with this batch that were sent or may still be. */
   attempts = 0;
-  /** An attempt ended without an answer that says whether it was stored. */
+  /** Whether an attempt ended with an unknown outcome. */
   uncertain = false;
-  /** Its senders have been told. */
+  /** Whether the callers have been notified. */
   settled = false;
-  /** A connection may still refer to the bytes: they must not be written to again. */
+  /** Whether a connection may still reference the buffer, which then must not be reused. */
   bytesLent = false;
   lastError: KafkaError | undefined;
   #resolves: Resolve[] = [];
@@ -69,7 +71,7 @@ export class ProducerBatch {
   #timestamps: number[] = [];
   #runs: Run[] = [];
   #chained: ChainedSenders | undefined;
-  /** After a split: the promises that the parts have given, by index. */
+  /** After a split, the promises from the parts, by record index. */
   #handedOn: Map<number, Promise<StoredRecord>> | undefined;
   #watchers: ((error: KafkaError | undefined) => void)[] | undefined;
 
@@ -85,12 +87,12 @@ export class ProducerBatch {
     return this.records.count;
   }
 
-  /** Bytes that go over the wire, or would at present. */
+  /** Current size on the wire, in bytes. */
   get size(): number {
     return this.payload === undefined ? this.records.end : this.payload.length;
   }
 
-  /** A broker has got it and not said that it was refused. False: it is not stored. */
+  /** Whether a broker may have stored the batch. If false, it is certainly not stored. */
   get perhapsStored(): boolean {
     return this.uncertain || (this.inFlight && this.left);
   }
@@ -108,7 +110,7 @@ export class ProducerBatch {
     return this.records.append(timestamp, key, value, headers);
   }
 
-  /** The sender of the record that was appended last waits by itself. */
+  /** Registers callbacks for a record, by default the last one appended. */
   addSender(timestamp: number, resolve: Resolve, reject: Reject, index = this.records.count - 1): void {
     this.#indexes.push(index);
     this.#timestamps.push(timestamp);
@@ -116,13 +118,13 @@ export class ProducerBatch {
     this.#rejects.push(reject);
   }
 
-  /** The promise of the record that was appended last. */
+  /** Returns the promise for a record, by default the last one appended. */
   chainSender(timestamp: number, index = this.records.count - 1): Promise<StoredRecord> {
     this.#chained ??= new ChainedSenders();
     return this.#chained.add(index, timestamp);
   }
 
-  /** The record that was appended last is one of a group. */
+  /** Assigns a record, by default the last one appended, to a group. */
   addToGroup(group: RecordGroup, index = this.records.count - 1): void {
     const runs = this.#runs;
     const last = runs.length === 0 ? undefined : runs[runs.length - 1];
@@ -130,7 +132,7 @@ export class ProducerBatch {
     else runs.push({ group, first: index, count: 1 });
   }
 
-  /** Gives the batch its producer and sequence, and finishes its header. */
+  /** Sets the producer id, epoch and sequence, and writes the batch header. */
   number(producer: IdAndEpoch, sequence: number, transactional: boolean): void {
     this.producer = producer;
     this.sequence = sequence;
@@ -150,12 +152,15 @@ export class ProducerBatch {
     });
   }
 
-  /** The records alone, before compression. */
+  /** The uncompressed records, without the batch header. */
   get recordBytes(): Uint8Array {
     return this.records.bytes.subarray(RECORD_BATCH_OVERHEAD, this.records.end);
   }
 
-  /** Tells everyone that the records are stored from `baseOffset` on (-1: nobody knows), `logAppendTime` -1: with their own timestamps. */
+  /**
+   * Completes the batch successfully. `baseOffset` is -1 if unknown. `logAppendTime` is -1 if the records
+   * keep their timestamps.
+   */
   acknowledge(baseOffset: number, logAppendTime: number): void {
     if (this.settled) return;
     this.settled = true;
@@ -175,7 +180,7 @@ export class ProducerBatch {
     this.#over(undefined);
   }
 
-  /** Tells everyone that the records are lost. `errorOf`: another error for single records, by index. */
+  /** Fails the batch. `recordError` can supply an individual error for each record index. */
   fail(error: KafkaError, errorOf?: (index: number) => KafkaError): void {
     if (this.settled) return;
     this.settled = true;
@@ -189,13 +194,13 @@ export class ProducerBatch {
     this.#over(error);
   }
 
-  /** Called once when the batch is settled. */
+  /** Calls `watcher` once when the batch settles. */
   whenSettled(watcher: (error: KafkaError | undefined) => void): void {
     if (this.settled) watcher(undefined);
     else (this.#watchers ??= []).push(watcher);
   }
 
-  /** Hands the senders of records `[first, first + count)` to `part`, whose first record is `first`. */
+  /** Transfers the callers of records `[first, first + count)` to `part`. */
   giveSenders(part: ProducerBatch, first: number, count: number): void {
     for (let at = 0; at < this.#indexes.length; at++) {
       const index = this.#indexes[at]!;
@@ -213,7 +218,7 @@ export class ProducerBatch {
     }
   }
 
-  /** The batch lives on in `parts`, which have its senders; its watchers wait for the last of them. */
+  /** Marks the batch as replaced by `parts`. Its watchers are notified when the last part settles. */
   replacedBy(parts: readonly ProducerBatch[]): void {
     this.settled = true;
     const handedOn = this.#handedOn;
@@ -240,7 +245,7 @@ export class ProducerBatch {
     const tell = (): void => {
       for (const watcher of watchers) watcher(error);
     };
-    // Who flushes hears of it behind those whose records these are.
+    // Notify flushes after the promises of the records.
     if (this.#chained === undefined) tell();
     else this.#chained.whenTold(tell);
   }

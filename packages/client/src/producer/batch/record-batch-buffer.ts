@@ -1,16 +1,16 @@
-// The bytes of one batch while it is filled: records are written in their final layout (drawn in the protocol package's record-writer.ts) behind
-// room for the header, so that an uncompressed batch is sent from where it was built, and nothing is made per record.
+// The buffer of an open batch. Records are written in wire format after the space for the header, so an
+// uncompressed batch is sent without copying and nothing is allocated per record.
 //
-// Must stay true: a record is written whole or not at all; `append` never writes beyond the buffer, it says that there is no room.
+// Invariants: a record is written completely or not at all, and never past the limit.
 
 import { RECORD_BATCH_OVERHEAD, type RecordHeader } from '@moldau/protocol/records/index.ts';
 import { fieldSize, headersSize, writeField, writeHeaders } from '@moldau/protocol/records/record-fields.ts';
 import { varintSize, varlongSize, writeVarint, writeVarlong } from '@moldau/protocol/records/varint.ts';
 
-/** More than the varints of one record take beside its fields: what `recordBound` adds. */
+/** Upper bound of a record's varint overhead. */
 const RECORD_OVERHEAD_BOUND = 5 + 1 + 10 + 5 + 5 + 5 + 5;
 
-/** At least as many bytes as a record with these fields takes in any batch. */
+/** Returns an upper bound of a record's encoded size. */
 export function recordBound(
   key: Uint8Array | null,
   value: Uint8Array | null,
@@ -26,7 +26,7 @@ export function recordBound(
 
 export class RecordBatchBuffer {
   bytes: Uint8Array;
-  /** Records end here at the latest. */
+  /** The position that records must not exceed. */
   limit: number;
   end = RECORD_BATCH_OVERHEAD;
   count = 0;
@@ -39,8 +39,8 @@ export class RecordBatchBuffer {
   }
 
   /**
-   * Writes a record; false, with nothing written, when it does not fit. `timestamp`: a safe integer whose distance from the first record's is
-   * one too (timestamps of records that may be sent are).
+   * Appends a record. Returns false, writing nothing, if it does not fit. The timestamp and its delta from
+   * the first record must be safe integers.
    */
   append(
     timestamp: number,
@@ -76,7 +76,7 @@ export class RecordBatchBuffer {
     return true;
   }
 
-  /** Goes on in a larger buffer, up to `limit` bytes; returns the one that was left. */
+  /** Copies the batch to a larger buffer and returns the old one. */
   moveTo(larger: Uint8Array, limit: number): Uint8Array {
     const left = this.bytes;
     larger.set(left.subarray(0, this.end));

@@ -1,26 +1,30 @@
-// Records that one call sends together (`sendMany`, a writable), whose fate is counted, not told one by one: where they were stored, as one range
-// for each partition, and the first failure.
+// Aggregates the results of one `sendMany()` call or writable stream: one offset range per partition, and the
+// first failure.
 //
-// Must stay true: every record that was `taken` is counted as stored or failed exactly once; what grows is only the number of partitions.
+// Invariants: every accepted record is counted exactly once as stored or failed. Memory grows only with the
+// number of partitions.
 
 import type { KafkaError } from '../../errors/kafka-error.ts';
 
-/** The records of one partition that were stored. Others' records may lie between them. */
+/** The records stored in one partition. Other producers' records may be interleaved with them. */
 export interface StoredRange {
   readonly partition: number;
   readonly records: number;
-  /** -1 when the broker did not say: `acks: 0`, or a retry of a batch that it had already. */
+  /**
+   * The first offset. It is -1 with `acks: 0`, or if the broker deduplicated a retry without returning
+   * offsets.
+   */
   readonly firstOffset: number;
   readonly lastOffset: number;
 }
 
-/** What became of the records of `sendMany`. */
+/** The result of `sendMany()`. */
 export interface SentMany {
   readonly topic: string;
   readonly records: number;
-  /** Keys and values as bytes, before compression. */
+  /** Uncompressed size of all keys and values, in bytes. */
   readonly bytes: number;
-  /** By partition, ascending. */
+  /** The offset ranges, sorted by partition. */
   readonly partitions: readonly StoredRange[];
 }
 
@@ -33,7 +37,7 @@ interface Range {
 
 export class RecordGroup {
   readonly topic: string;
-  /** Taken and not settled. */
+  /** Number of accepted records that have not completed. */
   outstanding = 0;
   bytes = 0;
   failure: KafkaError | undefined;

@@ -1,6 +1,7 @@
-// A batch that is too large for its topic, as several that hold half as much each.
+// Splits a batch that is too large for its topic into batches of half its size.
 //
-// Must stay true: the parts have the records in their order and all their senders; a record that is too large by itself is alone in its part.
+// Invariants: the parts keep the record order and take over all callers. An oversized record gets its own
+// part.
 
 import { openBatch, RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records/index.ts';
 import { readRecordHeaders } from '@moldau/protocol/records/record-headers.ts';
@@ -8,13 +9,13 @@ import { readRecordHeaders } from '@moldau/protocol/records/record-headers.ts';
 import { ProducerBatch } from './producer-batch.ts';
 import { recordBound } from './record-batch-buffer.ts';
 
-/** `batch`, of at least two records, in two parts or more. Their buffers are counted by nobody: `batch`'s memory is larger. */
+/** Splits a batch of at least two records into two or more parts. Their buffers do not come from the pool. */
 export function splitBatch(batch: ProducerBatch): ProducerBatch[] {
   const size = Math.ceil(batch.records.end / 2);
   const parts: ProducerBatch[] = [];
   const cursor = openBatch(batch.payload!);
   let part: ProducerBatch | undefined;
-  /** The part holds a record that is too large for one: nothing is added to it, or the parts would never become smaller. */
+  /** Set if the part holds an oversized record. Adding more would keep the parts from ever shrinking. */
   let full = false;
   let first = 0;
   let index = 0;

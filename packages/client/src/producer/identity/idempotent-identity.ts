@@ -1,14 +1,17 @@
-// The identity of an idempotent producer: an id from any broker (InitProducerId without a transactional id), and an epoch that the producer
-// raises by itself (KIP-360).
+// The identity of an idempotent producer. It gets its id from any broker and bumps its epoch locally
+// (KIP-360).
 //
-//   no id ──ready()──> asking ──answer──> id, epoch ──renew(false)──> id, epoch + 1
-//                        ^  │                │
-//                        └──┴─back-off       └──renew(true), or the highest epoch is used up──> no id
+//   no id ──ready()──> InitProducerId ──response──> id, epoch ──renew(false)──> id, epoch + 1
+//                        ^  │                          │
+//                        └──┴─backoff                  └──renew(true), or epochs exhausted──> no id
 //
-// No broker is asked for the next epoch: nobody else has this id, and a broker takes a higher epoch whose sequences begin at 0.
+// A bump needs no request. No other producer has this id, and brokers accept a higher epoch that starts at
+// sequence 0.
 //
-// Must stay true: an epoch is never used again once it was left. A refusal that will not go away (no right to be idempotent) is told to every
-// `send` and every waiting batch; one that may (a login that fails) to those that wait, and later ones ask again.
+// Invariants:
+// - An old epoch is never used again.
+// - A permanent error, such as a missing ACL, fails every send. Other errors, such as failed authentication,
+//   fail only the waiting batches.
 
 import { isRetriable } from '@moldau/protocol';
 import {
@@ -23,7 +26,7 @@ import { retryDelay } from '../sender/retry-delay.ts';
 import type { IdAndEpoch, ProducerIdentity } from '../producer-identity.ts';
 
 const HIGHEST_EPOCH = 32_767;
-/** Not used without a transactional id, but some brokers want a positive number. */
+/** Ignored without a transactional id, but some brokers require a positive value. */
 const TRANSACTION_TIMEOUT_MS = 60_000;
 const API = { request: initProducerIdRequest, response: initProducerIdResponse };
 
@@ -36,7 +39,7 @@ export class IdempotentIdentity implements ProducerIdentity {
   #current: IdAndEpoch | undefined;
   #asking = false;
   #refusal: KafkaError | undefined;
-  /** Why asking failed the last time, and how often in a row; nobody is asked again before `askAgainAt` (monotonic ms). */
+  /** The last non-fatal error. InitProducerId is not sent again before `#retryAt`. */
   #failure: KafkaError | undefined;
   #failures = 0;
   #askAgainAt = 0;

@@ -1,11 +1,11 @@
-// MurmurHash2 as Kafka's Java client computes it (seed 0x9747b28c, signed 32-bit arithmetic): what decides the partition of a key, so it must give
-// the same number for ever, or a key's records would go to two partitions.
+// MurmurHash2 as Kafka's Java client computes it. The result must never change, because it maps keys to
+// partitions.
 
 const SEED = 0x9747b28c | 0;
 const M = 0x5bd1e995;
 const R = 24;
 
-/** The hash, as a signed 32-bit integer. */
+/** Returns the same hash as the Java client's `Utils.murmur2`, as a signed 32-bit integer. */
 export function murmur2(bytes: Uint8Array): number {
   const length = bytes.length;
   let h = SEED ^ length;
@@ -25,7 +25,7 @@ export function murmur2(bytes: Uint8Array): number {
   return h ^ (h >>> 15);
 }
 
-/** The partition that Java's default partitioner gives to a record with this key. */
+/** Returns the partition that the Java producer chooses for this key. */
 export function partitionOfKey(key: Uint8Array, partitions: number): number {
   return (murmur2(key) & 0x7fff_ffff) % partitions;
 }

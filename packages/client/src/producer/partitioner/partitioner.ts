@@ -1,27 +1,26 @@
-// How the partition of a record is chosen when the record names none.
-//
-//   'default'      with a key: murmur2 of its bytes, over all partitions, as Java; without: as 'sticky'
-//   'sticky'       whatever the key: one partition until it got a batch's worth of bytes, then another (KIP-794)
-//   'round-robin'  whatever the key: the next partition for every record
-//   a function     called for every record
-//
-// The last three prefer partitions with a leader while there are any; a key's partition never depends on who leads it.
+// Partition selection for records that do not specify a partition: the public types, key hashing and the
+// sticky partitioner.
 
-/** What a partitioner function may go by. */
+/** The argument of a custom partitioner. */
 export interface PartitionerContext {
   readonly topic: string;
-  /** As given to `send`. */
+  /** The key as passed to `send()`, before serialization. */
   readonly key: unknown;
   readonly keyBytes: Uint8Array | null;
   readonly value: unknown;
   readonly valueBytes: Uint8Array | null;
-  /** How many partitions the topic has. */
+  /** The topic's partition count. */
   readonly partitions: number;
-  /** Those that have a leader now, ascending. */
+  /** The partitions that currently have a leader, in ascending order. */
   readonly available: readonly number[];
 }
 
-/** Returns a number from 0 to `partitions - 1`. */
+/** A custom partitioner. It is called for every record and returns an integer from 0 to `partitions - 1`. */
 export type PartitionerFunction = (context: PartitionerContext) => number;
 
+/**
+ * How the producer chooses partitions. `default` hashes the key with murmur2 like the Java producer, and is
+ * sticky for records without a key. `sticky` fills a batch for one partition and then switches (KIP-794).
+ * `round-robin` switches for every record. The last two ignore keys and prefer partitions that have a leader.
+ */
 export type Partitioner = 'default' | 'sticky' | 'round-robin' | PartitionerFunction;

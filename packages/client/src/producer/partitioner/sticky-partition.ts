@@ -1,8 +1,8 @@
-// The partition for records without a key, on one topic: the same one until it got as many bytes as a batch holds, then another at random (KIP-794).
-// So batches are as full as they can be, and partitions get the same number of bytes, however slow their leaders are.
+// The uniform sticky partitioner (KIP-794). It stays on one partition for a batch's worth of bytes and then
+// picks another at random, so batches are full and evenly distributed.
 //
-// With queues of different lengths, a partition is chosen with a weight that falls with its queue: the longest queue has weight 1, an empty one the
-// length of the longest and 1. A broker that is slow gets less, and no partition nothing.
+// If queue lengths differ, a partition's weight is `longest + 1 - length`. A slow broker therefore gets less
+// data, but never none.
 
 import type { Random } from '@moldau/runtime';
 
@@ -15,14 +15,14 @@ export class StickyPartition {
     this.#random = random;
   }
 
-  /** The partition stuck to; -1 when the next one has to be chosen. */
+  /** The current partition, or -1 if a new one must be chosen. */
   get partition(): number {
     return this.#partition;
   }
 
   /**
-   * A record of `bytes` went to the partition. Leaves it when that is a batch's worth and the batch in hand is full (`batchFull`), and at twice
-   * that in any case.
+   * Accounts for an appended record. Switches after `batchSize` bytes if the batch is full, and after twice
+   * that regardless.
    */
   appended(bytes: number, batchSize: number, batchFull: boolean): void {
     this.#bytes += bytes;
@@ -34,7 +34,7 @@ export class StickyPartition {
     this.#bytes = 0;
   }
 
-  /** Chooses one of `candidates` (not empty), by the length of its queue. */
+  /** Chooses from the non-empty `candidates`, weighted by queue length. */
   choose(candidates: readonly number[], queueLength: (partition: number) => number): number {
     let longest = 0;
     let shortest = Infinity;

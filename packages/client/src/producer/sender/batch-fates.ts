@@ -1,12 +1,13 @@
-// What follows from the outcome of a batch: its senders are told, or it is sent again, in parts, or under a new number. The rules are Java's
-// (KIP-98, KIP-360); the verdicts are explained in produce-answer.ts, the states of a partition's numbers in partition-queue.ts.
+// Handles the outcome of a batch: complete it, retry it, split it or resequence it. The rules follow the Java
+// producer (KIP-98, KIP-360). partition-queue.ts describes the sequence states.
 //
-//   out-of-order, forgotten-producer   not the first: one before it will be sent again, so will this
-//                                      the first: numbers begin anew under another epoch
-//   old-epoch                          the same with another producer id, unless it may have been stored by an attempt before
-//   given up, may be stored            later batches tell: acknowledged, it was stored; out of order, it was not
+// - out-of-order or unknown-producer: retry if an earlier batch is outstanding, else restart sequences under
+//   a new epoch.
+// - old-epoch: the same with a new producer id, unless an earlier attempt may have been stored.
+// - failed but possibly stored: later batches decide. An acknowledgement means that it was stored,
+//   out-of-order that it was not.
 //
-// Must stay true: a batch that may be stored is never sent under another number.
+// Invariants: a batch that may be stored is never sent with another sequence.
 
 import type { Clock, Random } from '@moldau/runtime';
 
@@ -38,11 +39,11 @@ export interface FateParts {
   stale(reason: string): void;
   leaderMoved(queue: PartitionQueue, leader: number, leaderEpoch: number): void;
   release(batch: ProducerBatch): void;
-  /** Gives a closed batch its payload now. */
+  /** Seals a closed batch synchronously. */
   seal(batch: ProducerBatch): void;
 }
 
-/** Where a batch is that its partition has and no longer remembers. */
+/** The result for a batch that is stored at an unknown offset. */
 const SOMEWHERE = { baseOffset: -1, logAppendTime: -1 };
 
 export class BatchFates {
@@ -58,21 +59,21 @@ export class BatchFates {
     else this.#answered(queue, batch, outcome, broker);
   }
 
-  /** The batch fails for good. */
+  /** Fails the batch permanently. */
   giveUp(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError, storedPerhaps: boolean): void {
     this.#tell(queue, batch, error, storedPerhaps);
     this.#drop(queue, batch, storedPerhaps);
   }
 
   /**
-   * The batch is out of time: its senders are told now. Its place is kept while it is in flight, and it is sent again while it may be stored and leads others that
-   * somebody waits for.
+   * Fails a batch whose delivery timeout has passed. It stays queued while it is in flight, and is still
+   * retried if it may be stored and pending batches depend on its sequence.
    */
   expire(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError): void {
     const storedPerhaps = batch.perhapsStored;
     this.#tell(queue, batch, error, storedPerhaps);
     if (!batch.inFlight && !this.#goesOn(queue, batch)) this.#drop(queue, batch, storedPerhaps);
-    // Those which led this one.
+    // Drop earlier batches that were kept only for this one.
     for (const before of queue.unacked.toReversed())
       if (before.settled && !before.inFlight && !this.#goesOn(queue, before))
         this.#drop(queue, before, before.uncertain);
@@ -162,8 +163,9 @@ export class BatchFates {
   }
 
   /**
-   * The number of `batch` is refused, and an earlier try of it may have been stored: a broker of Kafka that has crashed remembers the last batch of each producer alone.
-   * Numbers behind it tell: who takes one of those has all before it. False: nothing speaks for that.
+   * Handles a rejected sequence for a batch that may already be stored. After a crash, Kafka remembers only
+   * each producer's last batch. If a later sequence is accepted, this batch is stored. Returns false if there
+   * is no sign of that.
    */
   #mayBeForgotten(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError): boolean {
     if (queue.hasLater(batch)) {
@@ -176,7 +178,7 @@ export class BatchFates {
     return true;
   }
 
-  /** The number of `batch` is refused. */
+  /** Handles a rejected sequence by retrying or restarting the partition's sequences. */
   #renumber(queue: PartitionQueue, batch: ProducerBatch, error: KafkaError, anotherId: boolean): void {
     if (queue.followsUnacked(batch)) {
       this.#retry(queue, batch, error);
@@ -229,7 +231,7 @@ export class BatchFates {
     this.#parts.release(batch);
   }
 
-  /** Whether a batch whose senders have been told is sent again. */
+  /** Whether an already failed batch must still be resent. */
   #goesOn(queue: PartitionQueue, batch: ProducerBatch): boolean {
     return batch.uncertain && !this.#parts.identity.transactional && queue.leadsOthers(batch);
   }
@@ -255,7 +257,7 @@ export class BatchFates {
   }
 }
 
-/** The answer named the leader that is known by now (KIP-951), and it is another than who answered: nobody has to be asked. */
+/** Whether the response's leader hint (KIP-951) is already applied, so that no metadata refresh is needed. */
 function knowsBetter(queue: PartitionQueue, answer: BatchAnswer, broker: number): boolean {
   return answer.leader >= 0 && answer.leader !== broker && answer.leader === queue.leader;
 }

@@ -1,4 +1,4 @@
-// A producer over a cluster, from end to end: whatever brokers of any release answer, or do not, every record is in the log once.
+// End-to-end producer tests: each record is stored exactly once, whatever the broker version or failure.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -35,7 +35,7 @@ interface Story {
   readonly client: OpenCluster;
 }
 
-/** Two brokers; broker 1 leads the one partition of `t`. */
+/** Runs a test with two brokers. Broker 1 leads the only partition of `t`. */
 function story(
   name: string,
   tell: (story: Story) => Promise<void>,
@@ -53,7 +53,7 @@ function story(
   );
 }
 
-/** Sends `values`, all at once, and tells where they were stored. */
+/** Sends `values` concurrently and returns their offsets. */
 async function send(client: OpenCluster, values: readonly string[], options = {}): Promise<number[]> {
   const producer = createProducer(client, options);
   const stored = await Promise.all(values.map((value) => producer.send('t', { value })));
@@ -61,7 +61,7 @@ async function send(client: OpenCluster, values: readonly string[], options = {}
   return stored.map(({ offset }) => offset);
 }
 
-/** What the broker does with a batch, and what it answers. */
+/** Appends the request's batches and builds the response. */
 function produce(partition: ScriptedPartition, { topicData }: ProduceRequest): ProduceResponse {
   return newProduceResponse({
     responses: topicData.map(({ name, topicId, partitionData }) =>
@@ -119,7 +119,7 @@ void describe('answers that are lost', () => {
   });
 
   story('no answer within requestTimeout is a lost answer', async ({ cluster, partition, client }) => {
-    // The first connection gives no answers; what it is given is stored all the same.
+    // The first connection stores batches but never responds.
     let silent: unknown;
     cluster.broker(1).on(PRODUCE, (request, _, __, connection) => {
       silent ??= connection;
@@ -324,7 +324,7 @@ void describe('a batch that is too large', () => {
       codecs.push(batchCodecId(batch, 0));
       return produce(partition, request);
     });
-    // Each record is larger than the broker takes, and far smaller when compressed.
+    // Each record exceeds the limit uncompressed, but is far smaller when compressed.
     const values = Array.from({ length: 12 }, (_, index) =>
       `${index}`.padEnd(1_200, String.fromCodePoint(65 + (index % 26))),
     );

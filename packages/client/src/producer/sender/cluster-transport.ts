@@ -1,7 +1,9 @@
-// Produce requests over the cluster's connections: batches in, an outcome for each batch back.
+// Sends batches as Produce requests and maps each response to one outcome per batch.
 //
-// Must stay true: every sending gets exactly one outcome, whatever the broker answers; a batch whose senders were told that it is not stored
-// never leaves. With `acks: 0` there is no answer: written counts as stored.
+// Invariants:
+// - Every batch gets exactly one outcome.
+// - A batch that was reported as not stored is never sent.
+// - With `acks: 0`, a written batch counts as stored.
 
 import { isZeroUuid, uuidEquals, uuidToString, ZERO_UUID } from '@moldau/protocol';
 import {
@@ -21,9 +23,9 @@ import type { ProducerSettings } from '../producer-options.ts';
 import type { BatchOutcome } from './produce-answer.ts';
 import type { ProduceTransport, Sending } from './sender.ts';
 
-/** The first version with topic ids in place of names. */
+/** The first version that identifies topics by id. */
 const TOPIC_IDS_FROM = 13;
-/** The first version that carries zstd. */
+/** The first version that supports zstd. */
 const ZSTD_FROM = 7;
 const API = { request: produceRequest, response: produceResponse };
 const STORED_SOMEWHERE: BatchOutcome = {
@@ -37,7 +39,7 @@ const STORED_SOMEWHERE: BatchOutcome = {
 };
 
 export class ClusterTransport implements ProduceTransport {
-  /** Set once: who hears of the outcomes. */
+  /** Receives the outcomes. Set once by the producer. */
   answered: (broker: number, sendings: readonly Sending[], outcomes: readonly BatchOutcome[]) => void =
     () => {};
   readonly #cluster: Cluster;
@@ -67,7 +69,7 @@ export class ClusterTransport implements ProduceTransport {
     if (acks === 0) for (const { batch } of sendings) batch.bytesLent = true;
     let unsent = true;
     const leaving = (): ProduceRequest => {
-      // While the request waited for a connection. The others go with the next one.
+      // A batch failed while the request waited for a connection. The others are retried.
       if (sendings.some(({ batch }) => batch.settled && !batch.uncertain)) throw givenUp();
       unsent = false;
       for (const { batch } of sendings) batch.left = true;
@@ -77,7 +79,7 @@ export class ClusterTransport implements ProduceTransport {
       .request(broker, API, leaving, {
         timeout: requestTimeout,
         noResponse: acks === 0,
-        // Nothing else would find out that nobody reads at the other end: what is written would pile up.
+        // Without responses, a write timeout is the only sign that the broker has stopped reading.
         endsConnection: acks === 0,
         ...(limit === Infinity ? {} : { maxVersion: limit }),
         ...(this.#settings.codec === 'zstd' ? { minVersion: ZSTD_FROM } : {}),
@@ -96,7 +98,7 @@ export class ClusterTransport implements ProduceTransport {
       );
   }
 
-  /** What the request says of each topic; the partitions of one topic follow each other in `sendings` or not. */
+  /** Groups the batches by topic. */
   #topicData(sendings: readonly Sending[]): TopicProduceData[] {
     const topics = new Map<string, TopicProduceData>();
     for (const { queue, batch } of sendings) {
@@ -134,7 +136,7 @@ export class ClusterTransport implements ProduceTransport {
     });
   }
 
-  /** KIP-951: leaders that the broker knows of, and where they are. */
+  /** Applies the leader hints and endpoints in the response (KIP-951). */
   #learnEndpoints({ nodeEndpoints }: ProduceResponse, answered: AnsweredTopics): void {
     for (const [topic, partitions] of answered) {
       for (const { index, errorCode, currentLeader } of partitions.values()) {
@@ -162,7 +164,7 @@ function givenUp(): KafkaError {
 
 type AnsweredTopics = ReadonlyMap<string, ReadonlyMap<number, PartitionProduceResponse>>;
 
-/** What the answer says of the topics that were asked about, by their names; the first where it speaks of one twice. */
+/** Indexes the response by topic name and partition. For duplicates, the first entry wins. */
 function partitionsByTopic(
   { responses }: ProduceResponse,
   asked: readonly TopicProduceData[],
@@ -182,7 +184,7 @@ function partitionsByTopic(
   return topics;
 }
 
-/** Most requests are about one topic. */
+/** Resolves a topic id. Single-topic requests, the common case, avoid the map. */
 function nameOf(
   id: Uint8Array,
   names: ReadonlyMap<string, string> | undefined,

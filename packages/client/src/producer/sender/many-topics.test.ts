@@ -1,4 +1,4 @@
-// A request with batches of many topics takes time in proportion to them, so that the event loop is not held up.
+// Tests that a request with many topics takes linear time.
 
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
@@ -35,7 +35,7 @@ void it('looks at each topic a few times, whatever their number', async () => {
         version: 13,
         broker: 1,
         message: newProduceResponse({
-          // In another order than asked.
+          // Respond in reverse order.
           responses: topicData.toReversed().map(({ topicId, partitionData }) =>
             newTopicProduceResponse({
               topicId,

@@ -1,19 +1,18 @@
-// For tests: brokers as a producer's sender sees them, small enough to be obviously right: a log per partition, Kafka's check of epochs and sequences, and
-// requests that get lost in every way that a network has.
+// A minimal broker model for Sender tests: a log per partition, Kafka's epoch and sequence checks, and
+// network faults.
 //
-//   fine          processed, answered
-//   refused       not processed, answered with an error
-//   unsent        never left, as the sender is told
-//   lost-before   not processed, no answer
-//   lost-after    processed, the answer is lost
-//   lost-late     the sender hears that the connection broke, and the request is processed all the same, later: in the order in which such requests were
-//                 sent, behind `behind` requests that come after it (default: none)
+//   fine          processed, with a response
+//   rejected      not processed, with an error response
+//   unsent        never sent, and reported as such
+//   lost-before   not processed, no response
+//   lost-after    processed, response lost
+//   lost-late     the connection breaks, and the request is processed after `after` later requests
 //
-// As Kafka does, a partition takes any first number from a producer that it does not know.
+// Like Kafka, a partition accepts any first sequence from an unknown producer. A non-leader rejects the
+// batch.
 //
-// A broker that does not lead a partition (any more) refuses batches for it.
-//
-// Must stay true: batches are read from the bytes that were sent, when they are processed: a buffer that was used again too early shows as a wrong record.
+// Invariants: batches are decoded from the sent bytes at processing time, so a buffer that is reused too
+// early shows up as a wrong record.
 
 import assert from 'node:assert/strict';
 
@@ -48,12 +47,12 @@ interface ProducerState {
   last: { readonly sequence: number; readonly offset: number }[];
 }
 
-/** One partition: the numbers that its records carry as values. */
+/** A partition whose log holds the numeric record values. */
 export class ModelPartition {
   readonly log: number[] = [];
   readonly #producers = new Map<number, ProducerState>();
 
-  /** All but the last batch of each producer. */
+  /** Forgets all but the last batch of each producer. */
   forget(): void {
     for (const state of this.#producers.values()) state.last.splice(0, state.last.length - 1);
   }
@@ -78,7 +77,7 @@ export class ModelPartition {
     return { errorCode: 0, baseOffset };
   }
 
-  /** 0: it may be stored; an error; or what was answered for the same batch before. */
+  /** Returns 0 if the batch may be appended, an error code, or the original result for a duplicate. */
   #check(bytes: Uint8Array, sequence: number): number | { errorCode: number; baseOffset: number } {
     const id = batchProducerId(bytes, 0);
     const epoch = batchProducerEpoch(bytes, 0);
@@ -98,15 +97,15 @@ export class ModelPartition {
 export class ModelBrokers implements ProduceTransport {
   sender!: Sender;
   readonly partitions = new Map<string, ModelPartition>();
-  /** By partition: the broker that leads it. */
+  /** The leader of each partition. */
   leaders: readonly number[] = [];
   readonly requests: { readonly broker: number; readonly batches: number; readonly at: number }[] = [];
   readonly #clock: Clock;
   readonly #delay: () => number;
   readonly #fault: () => Fault;
-  /** When the last request of each broker is processed: a connection keeps the order. */
+  /** When each broker's last request is processed. This keeps requests in order. */
   readonly #busyUntil = new Map<number, number>();
-  /** What is left of broken connections, by broker. */
+  /** Requests still pending on broken connections, by broker. */
   readonly #late = new Map<number, { behind: number; readonly process: () => void }[]>();
 
   constructor(clock: Clock, delay: () => number, fault: () => Fault) {
@@ -122,7 +121,10 @@ export class ModelBrokers implements ProduceTransport {
     return found;
   }
 
-  /** All die and come back, and remember what Kafka does: the last batch of each producer. What is left of broken connections is gone. */
+  /**
+   * Restarts all brokers. Like Kafka, they remember only each producer's last batch. Delayed requests are
+   * dropped.
+   */
   crash(): void {
     for (const late of this.#late.values()) late.length = 0;
     for (const partition of this.partitions.values()) partition.forget();
@@ -174,12 +176,12 @@ export class ModelBrokers implements ProduceTransport {
     this.#clock.setTimer(this.#delay(), () => this.#processLate(broker));
   }
 
-  /** All that is left of broken connections is processed now. */
+  /** Processes all delayed requests now. */
   processAllLate(): void {
     for (const late of this.#late.values()) for (const { process } of late.splice(0)) process();
   }
 
-  /** A moment in which what is left of broken connections may go on. */
+  /** Processes the delayed requests that are due. */
   #processLate(broker: number): void {
     const late = this.#late.get(broker) ?? [];
     while (late.length > 0 && late[0]!.behind <= 0) late.shift()!.process();

@@ -1,35 +1,35 @@
-// What became of one batch, as the broker says or the connection leaves it; and what follows from it.
+// The outcome of a batch and its classification.
 //
-//   stored               acknowledged
-//   retry                later, to whoever leads then; `uncertain` when the broker may have stored it all the same
-//   split                too large for the topic, and of more than one record
-//   out-of-order         its number is not the next one for the broker
-//   forgotten-producer   the broker knows nothing of this producer any more
-//   old-epoch            the broker knows a later epoch of this producer
-//   failed               for good
+//   stored             acknowledged
+//   retry              retry on the current leader
+//   split              too large for the topic, and has more than one record
+//   out-of-order       the sequence is not the one that the broker expects
+//   unknown-producer   the broker has no state for this producer
+//   old-epoch          the broker has seen a later epoch
+//   failed             permanent failure
 
 import { ErrorCode, isRetriable, refreshesMetadata } from '@moldau/protocol';
 
 import type { KafkaError } from '../../errors/kafka-error.ts';
 
-/** The answer for one batch. */
+/** The broker's response for one batch. */
 export interface BatchAnswer {
   readonly errorCode: number;
   readonly baseOffset: number;
-  /** -1: the records keep their own timestamps. */
+  /** The append time, or -1 if the records keep their timestamps. */
   readonly logAppendTime: number;
   readonly errorMessage: string | null;
-  /** Records to blame, by their index in the batch. */
+  /** The rejected records, by index in the batch. */
   readonly recordErrors: readonly {
     readonly batchIndex: number;
     readonly batchIndexErrorMessage: string | null;
   }[];
-  /** KIP-951; -1 for none. */
+  /** The leader hint (KIP-951), or -1 if there is none. */
   readonly leader: number;
   readonly leaderEpoch: number;
 }
 
-/** Either an answer, or why there is none. `unsent`: the request never left. */
+/** A response, or the error that prevented one. `unsent` means that the request was never written. */
 export type BatchOutcome = BatchAnswer | { readonly lost: KafkaError; readonly unsent: boolean };
 
 export type Verdict =
@@ -59,7 +59,7 @@ export function verdict(errorCode: number, records: number): Verdict {
   }
 }
 
-/** Whether the records may be in the log although the broker answered with this error. */
+/** Whether the records may be in the log despite this error. */
 export function mayBeStored(errorCode: number): boolean {
   return (
     errorCode === ErrorCode.REQUEST_TIMED_OUT ||
@@ -68,7 +68,7 @@ export function mayBeStored(errorCode: number): boolean {
   );
 }
 
-/** Whether the metadata is to blame. */
+/** Whether this error indicates stale metadata. */
 export function wantsMetadata(errorCode: number): boolean {
   return refreshesMetadata(errorCode);
 }

@@ -1,4 +1,4 @@
-// The error that senders of a batch get, with what they can do about it.
+// Builds the errors for failed batches, with hints.
 
 import { ErrorCode } from '@moldau/protocol';
 
@@ -43,7 +43,7 @@ const HINTS: ReadonlyMap<number, string> = new Map([
   ],
 ]);
 
-/** Errors after which this producer cannot go on. */
+/** Errors that make the producer unusable. */
 const FATAL: ReadonlySet<number> = new Set([
   ErrorCode.PRODUCER_FENCED,
   ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
@@ -51,7 +51,7 @@ const FATAL: ReadonlySet<number> = new Set([
   ErrorCode.INVALID_PRODUCER_ID_MAPPING,
 ]);
 
-/** What the broker said about a batch. `transactional`: of a transaction, which then can only be aborted. `cause`: another error that it follows from. */
+/** Creates the error for a broker's error code. In a transaction, a non-fatal error is abortable. */
 export function produceError(
   batch: ProducerBatch,
   errorCode: number,
@@ -73,7 +73,7 @@ export function produceError(
   });
 }
 
-/** A batch that ran out of time. `last`: what its last attempt ended with. */
+/** Creates the error for a batch that exceeded `deliveryTimeout`. */
 export function expiredError(
   batch: ProducerBatch,
   deliveryTimeout: number,
@@ -99,7 +99,7 @@ export function expiredError(
   );
 }
 
-/** Where no broker was reached, the code alone does not say which host is in the way. */
+/** Returns the details of a connection error, because its code does not name the host. */
 function wordsOf(last: KafkaError): string {
   const { cause } = last;
   return last.code === 'CONNECTION_FAILED'
@@ -107,14 +107,14 @@ function wordsOf(last: KafkaError): string {
     : '';
 }
 
-/** A batch that was not acknowledged when the producer was closed: `why`. */
+/** Creates the error for a batch that was pending when the producer closed. */
 export function closedBatchError(batch: ProducerBatch, why: string): KafkaError {
   const { topic, partition, lastError: cause } = batch;
   const fate = batch.perhapsStored ? 'the broker may have stored it all the same' : 'it was not stored';
   return clientError('CLOSED', `${why}; ${fate}`, { topic, partition, fatal: true, cause });
 }
 
-/** `error` as it concerns this batch: with its topic and partition, and abortable in a transaction. */
+/** Adds the batch's topic and partition to a request error, and makes it abortable in a transaction. */
 export function lostError(batch: ProducerBatch, error: KafkaError, transactional: boolean): KafkaError {
   if (error.topic === batch.topic && error.partition === batch.partition) return error;
   return new KafkaError(error.code, {

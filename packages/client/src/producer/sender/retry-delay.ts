@@ -1,12 +1,11 @@
-// How long to wait before the next try: doubled with every failure up to a limit, and a fifth more or less at random, so that many clients
-// which failed together do not come back together (KIP-580).
+// Exponential retry backoff with ±20% jitter (KIP-580).
 
 import type { Random } from '@moldau/runtime';
 
 const JITTER = 0.2;
 const STEPS = 1 << 16;
 
-/** ms before the try that follows `failures` failures before the present one. */
+/** Returns the delay in ms. `failures` counts the failures before the current one. */
 export function retryDelay(
   failures: number,
   backoff: { readonly initial: number; readonly max: number },

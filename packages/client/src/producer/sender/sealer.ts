@@ -1,9 +1,10 @@
-// Closing a batch: its records are compressed if asked, small ones at once, large ones off the event loop; and in the end its memory goes back.
+// Seals closed batches and releases their memory. Small batches are compressed synchronously, large ones off
+// the event loop.
 //
-//   records buffer (counted) ──compress──> payload (counted, smaller), the records buffer is free again
-//                            ──none──────> payload is a view of the records buffer
+//   records buffer ──compress──> a new payload; the records buffer is released
+//                  ──none──────> the payload is a view of the records buffer
 //
-// Must stay true: each batch's memory is given back exactly once, never while a compressor reads it.
+// Invariants: a batch's memory is released exactly once, and never while a compressor reads it.
 
 import type { CodecName } from '@moldau/protocol/compression/codec.ts';
 import { compress, compressAsync } from '@moldau/protocol/compression/compression.ts';
@@ -12,7 +13,7 @@ import { RECORD_BATCH_OVERHEAD } from '@moldau/protocol/records/index.ts';
 import type { BatchMemory } from '../batch/batch-memory.ts';
 import type { ProducerBatch } from '../batch/producer-batch.ts';
 
-/** Batches up to this many bytes are compressed in place: a thread would take longer to be asked. */
+/** Batches up to this size are compressed synchronously, which is faster than using the thread pool. */
 export const COMPRESS_IN_PLACE = 16 * 1024;
 
 const NO_BYTES = new Uint8Array(0);
@@ -29,7 +30,7 @@ export class Sealer {
     this.#memory = memory;
   }
 
-  /** Gives a closed batch its payload; a promise when that takes a while. */
+  /** Sets a closed batch's payload. Returns a promise if compression is asynchronous. */
   seal(batch: ProducerBatch): Promise<void> | undefined {
     const codec = this.#codec;
     if (codec === 'none') {
@@ -43,13 +44,13 @@ export class Sealer {
     return this.#compressLater(batch, codec);
   }
 
-  /** The same at once, however large: for the parts of a batch, which take its place in a line of numbered batches. */
+  /** Seals synchronously regardless of size. The parts of a split batch need their sequences immediately. */
   sealNow(batch: ProducerBatch): void {
     if (this.#codec === 'none') void this.seal(batch);
     else this.#compressed(batch, compress(this.#codec, batch.recordBytes, this.#level));
   }
 
-  /** Gives the memory of a batch back. */
+  /** Returns the batch's memory to the pool. */
   release(batch: ProducerBatch): void {
     if (this.#compressing.has(batch)) return;
     const { bytes } = batch.records;

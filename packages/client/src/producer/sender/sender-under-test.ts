@@ -1,4 +1,4 @@
-// For tests: accumulator, sender and model brokers around a clock that a test moves, for one topic `t`.
+// A test fixture with an accumulator, a sender and model brokers for topic `t`, on a simulated clock.
 
 import type { Random } from '@moldau/runtime';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';
@@ -100,7 +100,7 @@ export class SenderUnderTest {
     this.#accumulator = new Accumulator(this.clock, settings, this.memory, this.sender);
   }
 
-  /** Who leads each partition from now on. */
+  /** Sets the leader of each partition. */
   lead(leaders: readonly number[], leaderEpoch: number): void {
     this.brokers.leaders = leaders;
     const info: TopicInfo = {
@@ -119,7 +119,7 @@ export class SenderUnderTest {
     this.topic.update(info, (queue, leader, epoch) => this.sender.leaderChanged(queue, leader, epoch));
   }
 
-  /** Sends the next number; false when there is no memory. `padding`: bytes more. */
+  /** Sends the next number, padded to `padding` bytes. Returns false if no memory is available. */
   send(partition: number, padding = 0): boolean {
     const fate: Fate = { value: this.fates.length, partition, times: 0 };
     const text = String(fate.value).padStart(padding, '0');

@@ -1,4 +1,5 @@
-// Whatever the network does: nothing is stored twice, nothing out of order, nothing acknowledged is missing, every sender hears once.
+// Property tests under network faults: no duplicates, no reordering, no loss of acknowledged records, and one
+// result per record.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -9,7 +10,10 @@ import fc from 'fast-check';
 import type { Fault } from './model-broker.ts';
 import { SenderUnderTest } from './sender-under-test.ts';
 
-/** NOT_LEADER_OR_FOLLOWER, NOT_ENOUGH_REPLICAS: retriable. INVALID_RECORD: for good. UNKNOWN_PRODUCER_ID. */
+/**
+ * NOT_LEADER_OR_FOLLOWER and NOT_ENOUGH_REPLICAS (retriable), INVALID_RECORD (permanent) and
+ * UNKNOWN_PRODUCER_ID.
+ */
 const REFUSALS = [6, 19, 87, 59];
 const LOSSES = ['unsent', 'lost-before', 'lost-after', 'lost-late'] as const;
 

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { Fault } from './model-broker.ts';
 import { SenderUnderTest } from './sender-under-test.ts';
 
-/** When the requests left, and with how many batches. */
+/** Describes each request by its time, broker and batch count. */
 function requests(world: SenderUnderTest): string[] {
   return world.brokers.requests.map(({ broker, batches, at }) => `${at} ms: broker ${broker}, ${batches}`);
 }

@@ -1,16 +1,21 @@
-// The sender: which batches go to which broker, and when. Synchronous; time comes from the clock that is handed in, requests go through a
-// `ProduceTransport`, which reports back by `answered`.
+// Decides which batches to send to which broker and when, like `Sender` in the Java client. It is
+// synchronous, and a `ProduceTransport` performs the I/O.
 //
-//   records ──> PartitionQueue ──by leader──> BrokerLane: at most maxInFlight requests ──> transport
-//                    ^                                                                         │
-//                    └────────── retry, new numbers, split ──── BatchFates <── answered ───────┘
+//   records ──> PartitionQueue ──by leader──> NodeState: at most maxInFlight requests ──> transport
+//                    ^                                                                        │
+//                    └──── retry, resequence, split ──── BatchOutcomeHandler <── response ────┘
 //
-// A lane is looked at (`pump`) when the turn ends in which records came, when full batches fill a request, when an answer came, and when a time comes: linger,
-// the end of a back-off. A batch that got full does not go by itself: the others of its turn go with it, for each request costs the broker something. A batch
-// that is not full goes when nothing else is under way to its broker (Nagle's rule), or linger is over, or memory is short, or somebody flushes; so under load
-// batches fill up while requests are under way, and a lone record waits for nothing.
+// A node's queues are drained at the end of a tick that added records, when full batches fill a request, on a
+// response, and when a linger or backoff timer fires. A full batch waits for the end of the tick, so that it
+// can share a request.
 //
-// Must stay true: a busy queue is in the lane of its leader, or among the leaderless; at most one timer runs for waking, one for deadlines.
+// A partial batch is sent when its broker has nothing in flight (Nagle's algorithm), linger has expired,
+// memory is short or a flush is pending. Batches therefore fill up under load, while a single record is sent
+// without delay.
+//
+// Invariants:
+// - Every non-empty queue belongs to its leader's node, or to the NO_LEADER node.
+// - At most one wake-up timer and one deadline timer are active.
 
 import type { Clock, Random, Timer } from '@moldau/runtime';
 
@@ -25,26 +30,26 @@ import type { BatchOutcome } from './produce-answer.ts';
 import { closedBatchError, expiredError } from './produce-error.ts';
 import { Sealer } from './sealer.ts';
 
-/** One batch of a request. */
+/** One batch in a Produce request. */
 export interface Sending {
   readonly queue: PartitionQueue;
   readonly batch: ProducerBatch;
 }
 
 export interface ProduceTransport {
-  /** Sends one Produce request, and calls `Sender.answered` later, once. */
+  /** Sends one Produce request, and later calls `Sender.handleResponse` exactly once. */
   send(broker: number, sendings: readonly Sending[]): void;
 }
 
-/** What the sender asks of the rest of the producer. */
+/** The sender's callbacks into the producer. */
 export interface SenderEvents {
-  /** Memory has become free. */
+  /** Called when buffer memory has been released. */
   released(): void;
-  /** Whether somebody waits for memory. */
+  /** Returns whether a record is waiting for memory. */
   memoryShort(): boolean;
-  /** Metadata is out of date. */
+  /** Called when metadata is stale. */
   stale(reason: string): void;
-  /** A broker named another leader (KIP-951). */
+  /** Called for a leader hint (KIP-951). */
   leaderMoved(queue: PartitionQueue, leader: number, leaderEpoch: number): void;
 }
 
@@ -61,9 +66,9 @@ export interface SenderCounters {
 interface BrokerLane {
   readonly broker: number;
   inFlight: number;
-  /** Bytes of batches that got full since the lane was last looked at. */
+  /** Bytes of batches that became full since the last drain. */
   full: number;
-  /** Batches that are being compressed. */
+  /** Number of batches being compressed. */
   sealing: number;
   readonly queues: Set<PartitionQueue>;
 }
@@ -89,7 +94,7 @@ export class Sender {
     splits: 0,
     failedRecords: 0,
   };
-  /** More than 0: batches go although they are not full. */
+  /** Number of pending flushes. While it is above 0, batches do not linger. */
   #flushing = 0;
   #pumpPlanned = false;
   #wake: Timer | undefined;
@@ -129,12 +134,12 @@ export class Sender {
     return sum;
   }
 
-  /** Whether batches wait for their partition to get a leader. */
+  /** Whether any batch is waiting for a leader. */
   get leaderless(): boolean {
     return this.#lane(NO_LEADER).queues.size > 0;
   }
 
-  /** All batches that are not settled. */
+  /** Yields all queued and in-flight batches. */
   *pending(): Generator<ProducerBatch> {
     for (const queue of this.#busy) {
       yield* queue.unacked;
@@ -142,7 +147,7 @@ export class Sender {
     }
   }
 
-  /** A batch was added to the queue. */
+  /** Called after a batch was added to the queue. */
   batchAdded(queue: PartitionQueue, batch: ProducerBatch): void {
     if (!this.#busy.has(queue)) {
       this.#busy.add(queue);
@@ -153,18 +158,18 @@ export class Sender {
     this.planPump();
   }
 
-  /** No record will be added to the batch, the last of its queue: it may go, with others that fill a request, or when the turn ends. */
+  /** Closes a full batch. It is sent at the end of the tick, or earlier if full batches fill a request. */
   batchFull(queue: PartitionQueue, batch: ProducerBatch): void {
     batch.closed = true;
     const lane = this.#lane(queue.leader);
     this.#seal(lane, batch);
     lane.full += batch.size;
-    // Another one as large would not fit.
+    // Another batch of this size would not fit into the request.
     if (lane.full + batch.size > this.#settings.maxRequestSize) this.#pump(lane);
     else this.planPump();
   }
 
-  /** Looks at all lanes when the turn of the event loop ends. */
+  /** Schedules a drain of all nodes for the end of the tick. */
   planPump(): void {
     if (this.#pumpPlanned) return;
     this.#pumpPlanned = true;
@@ -178,7 +183,7 @@ export class Sender {
     for (const lane of this.#lanes.values()) if (lane.queues.size > 0) this.#pump(lane);
   }
 
-  /** While more `begin`s than `end`s were called, batches do not wait to be filled. */
+  /** Disables lingering until the matching `endFlush()`. */
   beginFlush(): void {
     this.#flushing++;
     this.planPump();
@@ -188,7 +193,7 @@ export class Sender {
     this.#flushing--;
   }
 
-  /** The queue's partition has another leader, or a new epoch of it. */
+  /** Applies a new leader or leader epoch to a queue. */
   leaderChanged(queue: PartitionQueue, leader: number, leaderEpoch: number): void {
     const moved = queue.leader !== leader;
     const newer = leaderEpoch > queue.leaderEpoch;
@@ -202,7 +207,7 @@ export class Sender {
     this.planPump();
   }
 
-  /** The request to `broker` is over. `outcomes`: one for each of `sendings`. */
+  /** Handles a completed request. `outcomes` has one entry per batch. */
   answered(broker: number, sendings: readonly Sending[], outcomes: readonly BatchOutcome[]): void {
     const lane = this.#lane(broker);
     lane.inFlight--;
@@ -213,17 +218,17 @@ export class Sender {
     }
     this.#events.released();
     this.#pump(lane);
-    // The answer may have moved partitions to another broker's lane.
+    // The response may have moved partitions to another node.
     if (this.#lanes.size > 1) this.planPump();
   }
 
-  /** Fails all batches that have not been numbered. */
+  /** Fails all batches that have no sequence yet. */
   abortUnsent(error: KafkaError): void {
     for (const queue of this.#busy) this.#failWaiting(queue, error);
     this.#events.released();
   }
 
-  /** Fails everything that is left; the producer is closed, `why` says how. */
+  /** Fails all remaining batches because the producer is closed. */
   stop(why: string): void {
     this.#stopped = true;
     this.#wake?.cancel();
@@ -262,7 +267,7 @@ export class Sender {
     const sendings: Sending[] = [];
     let size = 0;
     let next = Infinity;
-    // A batch sent puts its queue behind the others; the snapshot keeps the loop from meeting it again.
+    // A drained queue moves to the end for fairness. Iterate over a copy so that it is not visited twice.
     for (const queue of lane.queues.size === 1 ? lane.queues : [...lane.queues]) {
       const pick = queue.pick(conditions);
       if ('after' in pick) {
@@ -284,7 +289,7 @@ export class Sender {
     return sendings;
   }
 
-  /** Whether `batch` can go as far as its bytes and the producer's identity are concerned. */
+  /** Seals the batch if necessary. Returns whether its payload and the producer identity are ready. */
   #prepared(lane: BrokerLane, queue: PartitionQueue, batch: ProducerBatch): boolean {
     if (!batch.closed) {
       batch.closed = true;
@@ -305,7 +310,7 @@ export class Sender {
     try {
       later = this.#sealer.seal(batch);
     } catch (error) {
-      // A codec that fails is a matter of this batch; thrown from a timer it would end the process.
+      // Fail only this batch. An exception thrown from a timer would crash the process.
       later = Promise.reject(asKafkaError(error));
     }
     if (later === undefined) return;
@@ -359,7 +364,7 @@ export class Sender {
     });
   }
 
-  /** Gives up what is out of time. */
+  /** Fails the batches that exceeded `deliveryTimeout`. */
   #expire(): void {
     this.#deadline = undefined;
     if (this.#stopped) return;

@@ -1,10 +1,12 @@
-// The five requests of a transaction on the wire: which coordinator, which versions, and what the answer means.
+// Sends the five transaction requests and interprets their responses. V1 and V2 are the transaction protocols
+// (KIP-890).
 //
-//   init            transaction coordinator   InitProducerId   (from 3 on with the id that is there already: KIP-360; before, as if there were none)
-//   add-partitions  transaction coordinator   AddPartitionsToTxn 0..3   (4 and later are between brokers)
+//   init            transaction coordinator   InitProducerId; v3+ carries the current id (KIP-360)
+//   add-partitions  transaction coordinator   AddPartitionsToTxn up to v3; later versions are for brokers
 //   add-offsets     transaction coordinator   AddOffsetsToTxn
-//   commit-offsets  group coordinator         TxnOffsetCommit ..4, or 5+ by protocol 2 (6: topic ids); 3+ checks the member
-//   end             transaction coordinator   EndTxn ..4, or 5 by protocol 2
+//   commit-offsets  group coordinator         TxnOffsetCommit up to v4, or v5+ with V2; v3+ validates the
+//                                             member
+//   end             transaction coordinator   EndTxn up to v4, or v5 with V2
 
 import { ErrorCode, isZeroUuid, uuidEquals } from '@moldau/protocol';
 import {
@@ -49,16 +51,16 @@ const END = { request: endTxnRequest, response: endTxnResponse };
 
 const OK: Verdict = { kind: 'ok' };
 const NO_ID: IdAndEpoch = { producerId: -1, producerEpoch: -1 };
-/** The last version of AddPartitionsToTxn that clients speak. */
+/** The last AddPartitionsToTxn version for clients. */
 const ADD_PARTITIONS_OF_CLIENTS = 3;
 /**
- * From here on an existing id asks for its next epoch, and is refused when somebody else has the transactional id by now. Before (Kafka 2.4 and
- * older) it begins anew, as the same application does when it is started again: whoever begins last has the transactional id.
+ * From this version a producer can bump its epoch, which fails if it has been fenced. On Kafka 2.4 and older
+ * it reinitializes like a restarted application, which fences any other producer.
  */
 const INIT_WITH_ID = 3;
-/** From here on the group's coordinator checks the member. */
+/** From this version the group coordinator validates the member. */
 const COMMIT_WITH_MEMBER = 3;
-/** The first versions of protocol 2. */
+/** The first versions of transaction protocol V2. */
 const COMMIT_OF_2 = 5;
 const END_OF_2 = 5;
 /** From this version on, TxnOffsetCommit identifies topics by id (KIP-1319). */
@@ -66,19 +68,23 @@ const COMMIT_BY_ID = 6;
 
 export interface TransactionalId {
   readonly transactionalId: string;
-  /** ms. */
+  /** The transaction timeout, in ms. */
   readonly transactionTimeout: number;
 }
 
 export interface CoordinatorAnswer {
   readonly verdict: Verdict;
-  /** Which coordinator was asked, for when it is another now. */
+  /** The coordinator that received the request, to invalidate it if it has moved. */
   readonly asked: { readonly type: CoordinatorType; readonly key: string };
-  /** The producer's id from now on. */
+  /** The producer's new id and epoch. */
   readonly id?: IdAndEpoch;
 }
 
-/** Asks once. @throws KafkaError as `Cluster.request` does */
+/**
+ * Sends one request without retries.
+ *
+ * @throws KafkaError see `Cluster.request`
+ */
 export async function askCoordinator(
   cluster: Cluster,
   producer: TransactionalId,
@@ -155,7 +161,7 @@ export async function askCoordinator(
   }
 }
 
-/** Offsets that were stored leave the job, whatever happened to the others. */
+/** Sends TxnOffsetCommit and removes the stored offsets from the job, even if others failed. */
 async function commitOffsets(
   cluster: Cluster,
   transactionalId: string,
@@ -198,7 +204,7 @@ async function commitOffsets(
   if (answer.topics.some(({ partitions }) => partitions.some(isUnknownId)))
     void cluster.refreshMetadata('the group coordinator does not know a topic id').catch(() => {});
   job.offsets = job.offsets.filter((each) => !stored.has(`${each.partition} ${each.topic}`));
-  // What the broker said nothing about goes again.
+  // Retry the offsets that the response omitted.
   const missing = verdict.kind === 'ok' && job.offsets.length > 0;
   return {
     verdict: missing ? { kind: 'retry', errorCode: 0, lookUp: false } : verdict,
@@ -206,7 +212,7 @@ async function commitOffsets(
   };
 }
 
-/** What became of each offset. */
+/** Returns the overall outcome and the offsets that were stored. */
 function readOffsetAnswer(
   { groupId: group, topics }: TxnOffsetCommitRequest,
   answer: TxnOffsetCommitResponse,
@@ -234,7 +240,7 @@ function readOffsetAnswer(
   return { verdict: worstOf(verdicts), stored };
 }
 
-/** Of many verdicts the one that decides: fatal, then abortable, then to be tried again. */
+/** Returns the most severe outcome: fatal, then abortable, then retry. */
 export function worstOf(verdicts: readonly Verdict[]): Verdict {
   for (const kind of ['fatal', 'abortable'] as const) {
     const found = verdicts.find((verdict) => verdict.kind === kind);

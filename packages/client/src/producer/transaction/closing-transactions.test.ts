@@ -1,4 +1,4 @@
-// A producer that is closed leaves no transaction open, and nothing of itself behind.
+// Tests that closing a transactional producer leaves no open transaction and no listener.
 
 import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
@@ -18,9 +18,9 @@ interface Story {
   readonly cluster: ScriptedCluster;
   readonly client: OpenCluster;
   readonly producer: TransactionalProducer;
-  /** Decisions that the coordinator was told. */
+  /** The EndTxn requests that the coordinator received. */
   readonly ends: ('commit' | 'abort')[];
-  /** Codes that the next ends are answered with; undefined: no answer. */
+  /** Error codes for the next EndTxn responses. Undefined sends no response. */
   readonly answers: (number | undefined)[];
 }
 
@@ -51,7 +51,7 @@ function story(name: string, tell: (story: Story) => Promise<void>): void {
   );
 }
 
-/** How a call ended. */
+/** Returns 'done' or the call's error code. */
 async function outcome(call: Promise<unknown>): Promise<string> {
   try {
     await call;

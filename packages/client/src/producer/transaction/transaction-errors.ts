@@ -1,9 +1,8 @@
-// What an error code means to a transaction, by the request that it answers. The rules are those of Java's TransactionManager, so that a
-// broker of any version meets a client that it knows.
+// Classifies the error codes of transaction requests, following Java's TransactionManager.
 //
-//   retry       the same request again, behind a back-off; `lookUp`: the coordinator is looked for first
-//   abortable   this transaction can only be aborted, the next one may succeed; `renew`: not without another epoch (or id)
-//   fatal       another producer has taken over, or nothing will ever be allowed: the producer is of no further use
+//   retry       resend after a backoff; with `lookUp`, find the coordinator first
+//   abortable   the transaction must be aborted; with `renew`, the next one needs a new epoch or id
+//   fatal       the producer is fenced or unauthorized, and is unusable
 
 import { ErrorCode, isRetriable } from '@moldau/protocol';
 
@@ -52,11 +51,11 @@ const ABORTABLE: Readonly<Record<TransactionRequestKind, ReadonlySet<number>>> =
   end: new Set([E.TRANSACTION_ABORTABLE]),
 };
 
-/** The coordinator has forgotten the id (it was idle for longer than transactional.id.expiration.ms), or a partition has. */
+/** The coordinator has expired the id (transactional.id.expiration.ms), or a partition has lost its state. */
 const FORGOTTEN: ReadonlySet<number> = new Set([E.UNKNOWN_PRODUCER_ID, E.INVALID_PRODUCER_ID_MAPPING]);
 const FENCED: ReadonlySet<number> = new Set([E.INVALID_PRODUCER_EPOCH, E.PRODUCER_FENCED]);
 
-/** What `errorCode`, in the answer to a request of this kind, means. */
+/** Classifies an error code for a kind of request. */
 export function verdictOf(kind: TransactionRequestKind, errorCode: number, place: ErrorPlace): Verdict {
   if (errorCode === E.NONE) return OK;
   if (errorCode === E.NOT_COORDINATOR || errorCode === E.COORDINATOR_NOT_AVAILABLE)
@@ -71,7 +70,7 @@ export function verdictOf(kind: TransactionRequestKind, errorCode: number, place
       errorCode,
       lookUp: kind === 'commit-offsets' && errorCode === E.REQUEST_TIMED_OUT,
     };
-  // One partition that cannot join says nothing about the producer.
+  // An error for one partition does not make the producer unusable.
   if (
     kind === 'add-partitions' &&
     errorCode !== E.TRANSACTIONAL_ID_AUTHORIZATION_FAILED &&
@@ -81,7 +80,7 @@ export function verdictOf(kind: TransactionRequestKind, errorCode: number, place
   return { kind: 'fatal', error: brokerError(errorCode, { ...where(place), fatal: true, retriable: false }) };
 }
 
-/** What a batch that failed for good means to the transaction it belongs to. */
+/** Classifies a permanently failed batch. */
 export function verdictOfBatch(error: KafkaError, transactionalId: string): Verdict {
   const { errorCode } = error;
   if (errorCode === E.PRODUCER_FENCED) return { kind: 'fatal', error: fenced(transactionalId) };
@@ -115,7 +114,7 @@ function where(place: ErrorPlace): { group?: string; topic?: string; partition?:
   };
 }
 
-/** Errors after which the same work in a new transaction can succeed. The others are told to the caller at once. */
+/** Whether the same work may succeed in a new transaction. */
 export function worthAnotherTransaction(error: unknown): boolean {
   if (!(error instanceof KafkaError) || error.fatal) return false;
   return error.retriable || (error.errorCode !== undefined && TRANSIENT.has(error.errorCode));

@@ -11,7 +11,7 @@ import { TransactionState, type OffsetsJob } from './transaction-state.ts';
 const ID: IdAndEpoch = { producerId: 7, producerEpoch: 0 };
 const NEXT: IdAndEpoch = { producerId: 7, producerEpoch: 1 };
 
-/** Plays a coordinator: `answer` answers the request that is next, and says in a line what it was. */
+/** Plays the coordinator for a TransactionState, and describes its requests as text. */
 class Play {
   readonly state = new TransactionState();
 
@@ -32,7 +32,7 @@ class Play {
     return `${request.kind} ${id} ${request.job.group.groupId}`;
   }
 
-  /** Answers what is next and returns what that was. */
+  /** Responds to the next request and returns its description. */
   answer(errorCode: number = ErrorCode.NONE, id?: IdAndEpoch): string {
     const asked = this.next();
     const request = this.state.next();
@@ -56,7 +56,7 @@ function job(): OffsetsJob {
   };
 }
 
-/** A transaction that is open, with `t-0` in it. */
+/** Returns an open transaction that includes `t-0`. */
 function opened(protocol: 1 | 2): Play {
   const play = new Play().begin(protocol);
   play.answer(0, ID);

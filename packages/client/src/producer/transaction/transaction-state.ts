@@ -1,22 +1,23 @@
-// The state of a transactional producer: the pure part. It is told what the application wants and how each request was answered, and says which
-// request is next (one at a time, as the coordinator works on one at a time).
+// The state machine of a transactional producer, without I/O. It receives application calls and responses,
+// and yields the next coordinator request, one at a time.
 //
-//             begin             init answered
-//   new ────────────> starting ──────────────> open <─────────────────── begin ────── idle
-//                        ^                      │ │ abortable                           ^  ^
-//                        │ begin, if `renew`    │ └──────────> failed ──abort──> aborting  │
-//                        └── idle               └──commit──> committing ─── end ──────────-┘
-//                                                               │ abortable: failed
-//   every state ── fenced, no right, broken rule ──> fatal
+//            begin              InitProducerId
+//   new ────────────> starting ────────────────> open <──────────── begin ──────────────── idle
+//                        ^                        │ │ abortable                            ^  ^
+//                        │ begin, if `renew`      │ └──────────> failed ──abort──> aborting   │
+//                        └── idle                 └──commit──> committing ─── EndTxn ─────────┘
+//                                                                 │ abortable: failed
+//   any state ── fenced, unauthorized or invalid state ──> fatal
 //
-// Two protocols:
-//   1   each partition joins by AddPartitionsToTxn before the first batch to it, a group by AddOffsetsToTxn before its offsets; the epoch stays,
-//       and a transaction with a lost batch needs InitProducerId (KIP-360) after its abort
-//   2   (transaction.version 2, KIP-890) Produce 12 and TxnOffsetCommit 5 let partitions and groups join by themselves; EndTxn 5 answers with
-//       the next epoch, so that nothing late of this transaction can join the next one
+// - Protocol V1: AddPartitionsToTxn precedes a partition's first batch, and AddOffsetsToTxn a group's
+//   offsets. The epoch stays the same. After a lost batch, the abort is followed by InitProducerId (KIP-360).
+// - Protocol V2 (KIP-890): Produce v12 and TxnOffsetCommit v5 add partitions and groups implicitly. EndTxn v5
+//   returns a new epoch, so late requests cannot join the next transaction.
 //
-// Must stay true: no batch goes before its partition has joined (1); EndTxn goes only when no batch is in flight; a commit goes only when every
-// batch was acknowledged; a decision (commit or abort) that was sent is repeated until it is answered, never changed.
+// Invariants:
+// - With V1, no batch is sent before its partition has been added.
+// - EndTxn is sent only when no batch is in flight, and a commit only when all batches are acknowledged.
+// - A commit or abort that has been sent is retried until it gets a response, and is never changed.
 
 import assert from 'node:assert/strict';
 
@@ -26,12 +27,12 @@ import type { TopicPartition } from '../../record.ts';
 import type { IdAndEpoch } from '../producer-identity.ts';
 import type { Verdict } from './transaction-errors.ts';
 
-/** Offsets on their way into the transaction. */
+/** Offsets to add to the transaction. */
 export interface OffsetsJob {
   readonly group: GroupMetadata;
-  /** Those that are not stored yet. */
+  /** The offsets that are not yet stored. */
   offsets: readonly OffsetToCommit[];
-  /** Protocol 1: the group's partition of the offsets topic has joined. */
+  /** Whether AddOffsetsToTxn has succeeded (V1 only). */
   joined: boolean;
 }
 
@@ -60,15 +61,18 @@ export class TransactionState {
   #phase: TransactionPhase = 'new';
   #protocol: 1 | 2 = 1;
   #id: IdAndEpoch | undefined;
-  /** Why the phase is `failed` or `fatal`. */
+  /** The cause of the `failed` or `fatal` phase. */
   #error: KafkaError | undefined;
-  /** The coordinator may know of the transaction (`maybe`: an answer was lost, or a batch is under way). */
+  /**
+   * Whether the coordinator knows of the transaction. `maybe` means that a response is outstanding or was
+   * lost.
+   */
   #begun: 'no' | 'maybe' | 'yes' = 'no';
-  /** Another epoch is needed before the next transaction. */
+  /** Whether the next transaction needs a new epoch. */
   #renew = false;
-  /** The coordinator does not know the id: it cannot be told of an end. */
+  /** Whether the coordinator has lost the producer id, so that EndTxn cannot be sent. */
   #forgotten = false;
-  /** No batch of the transaction is in flight. */
+  /** Whether all batches of the transaction have completed. */
   #drained = false;
   readonly #joined = new Set<string>();
   #wanted = new Map<string, TopicPartition>();
@@ -90,7 +94,7 @@ export class TransactionState {
     return this.#error;
   }
 
-  /** A transaction begins, by the protocol that the cluster has now. It is open once an id is there. */
+  /** Begins a transaction. It is open once the producer has an id. */
   begin(protocol: 1 | 2): void {
     assert(
       this.#phase === 'new' || this.#phase === 'idle',
@@ -104,12 +108,18 @@ export class TransactionState {
     this.#phase = this.#id === undefined || this.#renew ? 'starting' : 'open';
   }
 
-  /** Of a transaction that is just starting: the features are known once the coordinator has answered. */
+  /**
+   * Updates the protocol of a new transaction. The cluster's features are known only after the first
+   * response.
+   */
   setProtocol(protocol: 1 | 2): void {
     if (this.#begun === 'no' && this.#joined.size === 0) this.#protocol = protocol;
   }
 
-  /** Whether a batch for the partition may go now. */
+  /**
+   * Returns whether a batch may be sent to the partition. With V1, it otherwise queues the partition to be
+   * added.
+   */
   mayProduce(topic: string, partition: number): boolean {
     if (this.#phase !== 'open') return false;
     if (this.#protocol === 2) {
@@ -122,7 +132,7 @@ export class TransactionState {
     return false;
   }
 
-  /** A batch was acknowledged. */
+  /** Called when a batch is acknowledged. */
   produced(): void {
     if (this.#begun === 'maybe') this.#begun = 'yes';
   }
@@ -132,18 +142,18 @@ export class TransactionState {
     this.#jobs.push(job);
   }
 
-  /** Whether offsets wait to be stored. */
+  /** Whether offsets are waiting to be stored. */
   get offsetsWait(): boolean {
     return this.#jobs.length > 0;
   }
 
-  /** A batch or something else of the transaction failed. */
+  /** Applies a failure to the transaction. */
   fail(verdict: Verdict): void {
     if (verdict.kind === 'fatal') this.#die(verdict.error);
     else if (verdict.kind === 'abortable') this.#failed(verdict.error, verdict.renew);
   }
 
-  /** Everything was acknowledged: to be committed. */
+  /** Starts the commit. All batches must have been acknowledged. */
   commit(): void {
     assert(this.#phase === 'open' && this.#jobs.length === 0);
     this.#phase = 'committing';
@@ -151,10 +161,10 @@ export class TransactionState {
     if (this.#begun === 'no') this.#over();
   }
 
-  /** To be aborted: no batch goes any more. EndTxn follows when those in flight are settled (`drained`). */
+  /** Starts the abort. No more batches are sent, and EndTxn follows after `drained()`. */
   abort(): void {
     if (this.#phase === 'fatal' || this.#phase === 'idle' || this.#phase === 'aborting') return;
-    // A transaction that never got its id was never begun.
+    // Without an id, the transaction never started on the coordinator.
     if (this.#phase === 'starting') {
       this.#phase = this.#id === undefined ? 'new' : 'idle';
       return;
@@ -165,14 +175,14 @@ export class TransactionState {
     this.#jobs.length = 0;
   }
 
-  /** No batch is in flight. */
+  /** Called when no batch is in flight any more. */
   drained(): void {
     if (this.#phase !== 'aborting') return;
     this.#drained = true;
     if (this.#begun === 'no' || this.#forgotten) this.#over();
   }
 
-  /** What to ask next; undefined: nothing at the moment. */
+  /** Returns the next request to send, if any. */
   next(): TransactionRequest | undefined {
     if (this.#phase === 'starting') return { kind: 'init', id: this.#id };
     const id = this.#id;
@@ -186,16 +196,16 @@ export class TransactionState {
     return { kind: job.joined || this.#protocol === 2 ? 'commit-offsets' : 'add-offsets', id, job };
   }
 
-  /** The request goes out: whatever becomes of its answer, the coordinator may have done it. */
+  /** Called when a request is sent. From then on the coordinator may have executed it. */
   asking(request: TransactionRequest): void {
     if (request.kind !== 'init' && this.#begun === 'no') this.#begun = 'maybe';
   }
 
-  /** The answer to the request that `next` named. `id`: what InitProducerId or EndTxn gave. */
+  /** Applies the response to the request from `next()`. `id` comes from InitProducerId or EndTxn. */
   answered(request: TransactionRequest, verdict: Verdict, id?: IdAndEpoch): void {
     if (this.#phase === 'fatal') return;
     if (verdict.kind === 'fatal') {
-      // Nothing was begun, and the coordinator says so: aborted is what it is.
+      // The coordinator never saw the transaction, which is as good as an abort.
       const nothing = request.kind === 'end' && !request.committed && this.#begun === 'maybe';
       if (nothing && verdict.error.code === 'INVALID_TXN_STATE') this.#over();
       else this.#die(verdict.error);
@@ -209,7 +219,7 @@ export class TransactionState {
 
   #succeeded(request: TransactionRequest, id: IdAndEpoch | undefined): void {
     if (request.kind === 'init') {
-      // Its caller may have given up meanwhile; the id is good for the next one.
+      // Keep the id for the next transaction even if the caller has stopped waiting.
       this.#id = id;
       this.#renew = false;
       if (this.#phase === 'starting') this.#phase = 'open';
@@ -237,7 +247,7 @@ export class TransactionState {
   #failed(error: KafkaError, renew: boolean): void {
     if (renew) this.#renew = true;
     if (error.code === 'INVALID_PRODUCER_ID_MAPPING') this.#forgotten = true;
-    // While it is being aborted, or before a decision was answered, there is nothing left to fail.
+    // Only an open or committing transaction can fail.
     if (this.#phase !== 'open' && this.#phase !== 'committing') return;
     this.#phase = 'failed';
     this.#error = error;
@@ -246,7 +256,7 @@ export class TransactionState {
     this.#jobs.length = 0;
   }
 
-  /** The coordinator does not know the id any more: then it has no transaction of it either. */
+  /** Handles a failed abort. If the coordinator has lost the id, it has no open transaction either. */
   #cannotAbort(error: KafkaError, forgotten: boolean): void {
     if (!forgotten) return this.#die(error);
     this.#renew = true;
@@ -258,7 +268,7 @@ export class TransactionState {
     this.#joined.clear();
     this.#wanted.clear();
     this.#jobs.length = 0;
-    // By protocol 2 the end gave another epoch; where there was no end, a lost batch still needs one.
+    // `#needsNewEpoch` is kept. With V2, only a successful EndTxn clears it.
   }
 
   #die(error: KafkaError): void {

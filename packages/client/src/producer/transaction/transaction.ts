@@ -1,12 +1,15 @@
-// Transactions as a callback:
+// Runs a transaction around a callback.
 //
 //   transaction(body)   begin ──> body(tx) ── returned ──> flush ──> commit ──> value
 //                                    │            └ a send failed ─┐  └ abortable ─┐
-//                                    └ threw ──────────────────────┴──> abort <────┘ ──> error, or once more from the start
+//                                    └ threw ──────────────────────┴──> abort <────┘ ──> throw or retry
 //
-// Must stay true: nothing is committed unless the body returned and everything sent in it was acknowledged; the application's own errors pass
-// unchanged and are not retried; when the promise settles, the transaction is over; `close` leaves none open at the coordinator, whatever its body
-// does: those who read what is committed would wait for it until its time-out.
+// Invariants:
+// - It commits only if the callback returned and all its records were acknowledged.
+// - The application's errors are rethrown unchanged and are not retried.
+// - The transaction has ended when the promise settles.
+// - `close()` aborts an open transaction even if its callback hangs, because it would block `read_committed`
+//   consumers until its timeout.
 
 import type { Clock, Random } from '@moldau/runtime';
 
@@ -20,53 +23,56 @@ import type { AnyTopic } from '../../topic.ts';
 import { worthAnotherTransaction } from './transaction-errors.ts';
 import type { TransactionalIdentity } from './transactional-identity.ts';
 
-/** Keys and values of a topic that is named by a string. */
+/** The key and value types of a topic that is given by name. */
 type Plain = Uint8Array | string | null;
 
-/** What may be sent to what was named. */
+/** The record type that `tx.send()` accepts for a typed topic or a topic name. */
 export type RecordInTransaction<T extends AnyTopic | string> = T extends AnyTopic
   ? RecordFor<T>
   : RecordToSend<Plain, Plain>;
 
-/** A committed position, where what is not known may be left out. */
+/** An offset for `sendOffsets()`. `offset` is the next record to read. */
 export type OffsetInTransaction = Omit<OffsetToCommit, 'leaderEpoch'> & { readonly leaderEpoch?: number };
 
-/** An open transaction. Of no use when the callback it was given to has returned. */
+/** An open transaction. It is valid only until its callback returns. */
 export interface Transaction {
-  /** Sends within the transaction. A send that is not awaited is waited for before the commit; one that fails aborts, whether its error is caught or not. */
+  /**
+   * Sends a record in the transaction. The commit waits for it even if it is not awaited. A failed send
+   * aborts the transaction even if its error is caught.
+   */
   send<T extends AnyTopic | string>(topic: T, record: RecordInTransaction<T>): Promise<StoredRecord>;
   sendMany<T extends AnyTopic | string>(
     topic: T,
     records: Iterable<RecordInTransaction<T>> | AsyncIterable<RecordInTransaction<T>>,
   ): Promise<unknown>;
   /**
-   * Commits positions of a consumer group with the transaction. Give the consumer (or its `groupMetadata`), so that a member that was thrown out is
-   * refused. KIP-447.
+   * Commits consumer offsets as part of the transaction, like `sendOffsetsToTransaction()` in Java. Pass the
+   * consumer or its `groupMetadata`, so that the coordinator can fence a stale member (KIP-447).
    */
   sendOffsets(
     consumer: GroupMetadata | { readonly groupMetadata: GroupMetadata | undefined },
     offsets: readonly OffsetInTransaction[],
   ): Promise<void>;
-  /** Aborted when the transaction cannot be committed any more. */
+  /** Aborted when the transaction can no longer commit. */
   readonly signal: AbortSignal;
 }
 
 export interface TransactionOptions {
-  /** Aborts the transaction, unless its commit is under way already. */
+  /** Aborts the transaction, unless its commit has already started. */
   readonly signal?: AbortSignal | undefined;
-  /** How often the callback is called again when its transaction had to be aborted for a passing reason. Default: 3. */
+  /** How many times the callback is rerun after a transient error aborts its transaction. Default: 3. */
   readonly retries?: number;
-  /** ms to wait for a producer id and the coordinator at the start. Default: 60,000. */
+  /** Maximum time in ms to wait for the coordinator and a producer id. Default: 60,000. */
   readonly startTimeout?: number;
 }
 
-/** The producer below: what it takes goes out with the batches of the identity. */
+/** The underlying producer that sends a transaction's records. */
 export interface TransactionSends {
   send(topic: never, record: never): Promise<StoredRecord>;
   sendMany(topic: never, records: never): Promise<unknown>;
-  /** Resolves when everything taken before was acknowledged or failed. */
+  /** Resolves when all earlier records have been acknowledged or have failed. */
   flush(): Promise<unknown>;
-  /** Fails what no broker has seen. */
+  /** Fails the records that were never sent. */
   abortUnsent(error: KafkaError): void;
 }
 
@@ -76,7 +82,7 @@ export interface TransactionSurroundings {
   readonly closed: AbortSignal;
   readonly random: Random;
   readonly retryBackoff: BackoffLimits;
-  /** Why no broker can be reached; undefined while one is. */
+  /** The connection error if no broker is reachable. */
   readonly unreachable: KafkaError | undefined;
 }
 
@@ -98,9 +104,11 @@ export class Transactions {
   }
 
   /**
-   * Calls `body` in a transaction and commits.
-   * @returns what `body` returned
-   * @throws what `body` threw; KafkaError: INVALID_STATE while another is open, fatal ones (PRODUCER_FENCED) after which the producer is of no use
+   * Runs `body` in a transaction and commits it.
+   *
+   * @returns the result of `body`
+   * @throws the error of `body`, KafkaError INVALID_STATE if another transaction is open, or a fatal
+   *   KafkaError such as PRODUCER_FENCED
    */
   async run<T>(body: (tx: Transaction) => Promise<T> | T, options: TransactionOptions = {}): Promise<T> {
     if (this.#closed !== undefined) throw this.#closed;
@@ -127,7 +135,10 @@ export class Transactions {
     }
   }
 
-  /** Aborts what is open, or waits for a commit that is under way; for `timeout` ms at most. Nothing begins any more. */
+  /**
+   * Aborts an open transaction or waits for a commit in progress, for at most `timeout` ms. Later
+   * transactions are rejected.
+   */
   async close(timeout: number): Promise<void> {
     if (this.#closed !== undefined) return;
     const error = clientError('CLOSED', `the producer ${this.#identity.transactionalId} was closed`);
@@ -199,9 +210,12 @@ export class Transactions {
     }
   }
 
-  /** Aborts after `error`. What the caller is told: the application's own error in any case, else what the producer cannot get over. */
+  /**
+   * Aborts the transaction and returns the error to throw. An application error takes precedence over a
+   * failed abort.
+   */
   async #abort(error: unknown): Promise<unknown> {
-    // The client was closed before the answer to the commit: nothing can be decided any more.
+    // The client closed during the commit, so the outcome is unknown and cannot be changed.
     if (this.#identity.phase === 'committing') return error;
     try {
       await this.#identity.abort(() => {
@@ -221,7 +235,7 @@ class OpenTransaction implements Transaction {
   readonly #identity: TransactionalIdentity;
   readonly #sends: TransactionSends;
   readonly #ended = new AbortController();
-  /** Sends and offsets that are not settled. */
+  /** Number of pending `send()` and `sendOffsets()` calls. */
   #pending = 0;
   #idle: (() => void) | undefined;
   #failure: { readonly error: unknown } | undefined;
@@ -265,7 +279,11 @@ class OpenTransaction implements Transaction {
     });
   }
 
-  /** Waits for everything that was sent. @throws what failed first */
+  /**
+   * Waits for all pending calls.
+   *
+   * @throws the first failure
+   */
   async settled(): Promise<void> {
     while (this.#pending > 0) {
       await this.#sends.flush().catch(ignore);
@@ -275,7 +293,7 @@ class OpenTransaction implements Transaction {
     if (this.#identity.phase !== 'open') throw this.#identity.error;
   }
 
-  /** It cannot be committed any more. */
+  /** Marks the transaction as failed, so that it cannot commit. */
   fail(error: KafkaError): void {
     this.#failure ??= { error };
     this.#ended.abort(error);
@@ -286,7 +304,7 @@ class OpenTransaction implements Transaction {
     this.#ended.abort(error);
   }
 
-  /** Counts a call until it is settled. Its failure is seen here, so nobody has to look at the promise. */
+  /** Tracks a call until it settles. Its failure is recorded here, so the caller may ignore the promise. */
   #tracked<T>(call: () => Promise<T>): Promise<T> {
     if (this.#ended.signal.aborted)
       return Promise.reject(
@@ -317,5 +335,5 @@ class OpenTransaction implements Transaction {
 }
 
 function ignore(): void {
-  // Each failure is told to whoever sent the record, and to the transaction.
+  // Each failure already reaches its caller and the transaction.
 }

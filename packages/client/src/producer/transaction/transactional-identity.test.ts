@@ -1,4 +1,5 @@
-// Transactions against a coordinator that loses answers, moves, is busy and fences: whatever it does, one decision, and never another than the application's.
+// Tests transactions against a coordinator that loses responses, moves, is busy or fences. Each transaction
+// must end exactly as the application decided.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -32,13 +33,16 @@ import { createTransactionalProducer, type TransactionalProducer } from './trans
 const ADD = { request: addPartitionsToTxnRequest, response: addPartitionsToTxnResponse };
 const END = { request: endTxnRequest, response: endTxnResponse };
 
-/** One transactional id, as a coordinator keeps it; every broker may be the coordinator. */
+/** A model coordinator for one transactional id, served by every broker. */
 class Coordinator {
   readonly decisions: string[] = [];
   epoch = -1;
-  /** The epoch that ended last, and what the answer was: a repetition is answered alike. */
+  /** The last ended epoch and its result, so that a retried EndTxn gets the same response. */
   #ended: { readonly epoch: number; readonly committed: boolean } | undefined;
-  /** Called before each request is looked at: an error code to answer with, `lose` for no answer before it is done, `lose-after` behind that. */
+  /**
+   * Chooses a fault for a request: an error code, `lose` (dropped before processing) or `lose-after` (dropped
+   * after processing).
+   */
   trouble: (request: string) => number | 'lose' | 'lose-after' | undefined = () => undefined;
   readonly asked: string[] = [];
 
@@ -105,7 +109,7 @@ class Coordinator {
     }
   }
 
-  /** `done` does what is asked and makes the answer. */
+  /** @param done executes the request and builds its response */
   #answer<Response>(
     name: string,
     here: boolean,
@@ -132,7 +136,7 @@ interface Story {
   readonly producer: TransactionalProducer;
 }
 
-/** Each story by both protocols (KIP-890). */
+/** Runs a test under both transaction protocols (KIP-890). */
 function story(name: string, tell: (story: Story) => Promise<void>): void {
   for (const protocol of [1, 2] as const) {
     void it(`${name}, protocol ${protocol}`, () =>
@@ -150,7 +154,7 @@ function story(name: string, tell: (story: Story) => Promise<void>): void {
   }
 }
 
-/** One transaction with these values; how often its body was called. */
+/** Runs one transaction with these values. Returns how often its callback was called. */
 async function transact(producer: TransactionalProducer, ...values: readonly string[]): Promise<number> {
   let calls = 0;
   await producer.transaction(async (tx) => {
@@ -160,7 +164,7 @@ async function transact(producer: TransactionalProducer, ...values: readonly str
   return calls;
 }
 
-/** `trouble` for the first `times` requests of this kind. */
+/** Injects `fault` into the first `times` requests of one kind. */
 function first(times: number, name: string, trouble: number | 'lose' | 'lose-after'): Coordinator['trouble'] {
   let left = times;
   return (request) => (request === name && left-- > 0 ? trouble : undefined);

@@ -1,12 +1,14 @@
-// The identity of a transactional producer: drives TransactionState against the coordinators, and is what the sender asks before each batch.
+// The identity of a transactional producer, like `TransactionManager` in the Java client. It drives
+// TransactionState against the coordinators and gates the sender's batches.
 //
-//   transaction() ──begin, commit, abort──> TransactionState <──ready, acknowledged, failed── sender
+//   transaction() ──begin, commit, abort──> TransactionState <──ready, acknowledged, failed── Sender
 //                                              │  ^
-//                                         next │  │ answered
+//                                         next │  │ handleResponse
 //                                              v  │
-//                                        askCoordinator (one at a time; retried behind a back-off until it is answered, or the client closes)
+//                                     sendTransactionRequest (one at a time, retried with backoff)
 //
-// Must stay true: a decision whose answer was lost is asked again, never guessed.
+// Invariants: if the response to a commit or abort is lost, the request is resent. The outcome is never
+// guessed.
 
 import { ErrorCode } from '@moldau/protocol';
 import type { Timer } from '@moldau/runtime';
@@ -25,11 +27,11 @@ import {
   type TransactionRequest,
 } from './transaction-state.ts';
 
-/** Produce requests of protocol 1 stop before the version that lets partitions join by themselves. */
+/** The last Produce version for protocol V1. Later ones add partitions implicitly. */
 const LAST_PRODUCE_OF_1 = 11;
 const FEATURE = 'transaction.version';
 const CONCURRENT = ErrorCode.CONCURRENT_TRANSACTIONS;
-/** ms: the markers of the last transaction are just being written. */
+/** A short backoff in ms, because the previous transaction's markers are still being written. */
 const CONCURRENT_BACKOFF = { initial: 5, max: 100 };
 
 export class TransactionalIdentity implements ProducerIdentity {
@@ -39,7 +41,7 @@ export class TransactionalIdentity implements ProducerIdentity {
   readonly #cluster: Cluster;
   readonly #producer: TransactionalId;
   readonly #state = new TransactionState();
-  /** What the state says is asked, one at a time. */
+  /** Whether a coordinator request is in flight. */
   #asking = false;
   #failures = 0;
   #closed = false;
@@ -71,12 +73,12 @@ export class TransactionalIdentity implements ProducerIdentity {
     return this.#state.phase;
   }
 
-  /** Whether no transaction will ever be committed any more. */
+  /** Whether the producer has had a fatal error. */
   get dead(): boolean {
     return this.#state.phase === 'fatal';
   }
 
-  /** Why the transaction failed, or the producer. */
+  /** The error that failed the transaction or the producer. */
   get error(): KafkaError | undefined {
     return this.#state.error;
   }
@@ -111,23 +113,31 @@ export class TransactionalIdentity implements ProducerIdentity {
     });
   }
 
-  /** Something of the open transaction failed: it can only be aborted. */
+  /** Fails the open transaction. It can then only be aborted. */
   fail(error: KafkaError): void {
     this.#state.fail(verdictOfBatch(error, this.transactionalId));
     this.#changed();
   }
 
-  /** Begins a transaction. Resolves when it has its id. @throws KafkaError when it will not, or `signal` ends the wait */
+  /**
+   * Begins a transaction. Resolves once the producer has an id.
+   *
+   * @throws KafkaError on a fatal error or when `signal` is aborted
+   */
   async begin(signal?: AbortSignal): Promise<void> {
     this.#state.begin(this.#protocol());
     this.#pump();
     await this.#until(() => this.#state.phase !== 'starting', signal);
     if (this.#state.phase === 'fatal') throw this.#state.error ?? this.#aborting();
-    // The coordinator has answered, so what the cluster speaks is known.
+    // The cluster's features are known now that the coordinator has responded.
     this.#state.setProtocol(this.#protocol());
   }
 
-  /** Stores offsets in the open transaction. @throws KafkaError when it failed */
+  /**
+   * Adds offsets to the open transaction.
+   *
+   * @throws KafkaError if the transaction fails
+   */
   async addOffsets(group: GroupMetadata, offsets: readonly OffsetToCommit[]): Promise<void> {
     if (this.#state.phase !== 'open') throw this.#state.error ?? this.#aborting();
     const job: OffsetsJob = { group, offsets, joined: false };
@@ -137,7 +147,11 @@ export class TransactionalIdentity implements ProducerIdentity {
     if (job.offsets.length > 0 || this.#state.phase !== 'open') throw this.#state.error ?? this.#aborting();
   }
 
-  /** Commits; everything has been acknowledged. @throws KafkaError: abortable, and then `abort` is next; or fatal */
+  /**
+   * Commits the transaction. All batches must have been acknowledged.
+   *
+   * @throws KafkaError that is either fatal or abortable. After an abortable error, call `abort()`.
+   */
   async commit(): Promise<void> {
     this.#state.commit();
     this.#pump();
@@ -145,12 +159,16 @@ export class TransactionalIdentity implements ProducerIdentity {
     if (this.#state.phase !== 'idle') throw this.#state.error ?? this.#aborting();
   }
 
-  /** Resolves when the commit that is under way has been answered. */
+  /** Resolves when the commit in progress has completed. */
   committed(): Promise<void> {
     return this.#until(() => this.#state.phase !== 'committing');
   }
 
-  /** Aborts. `settled` resolves when no batch is in flight any more. @throws KafkaError when the producer is fenced or such */
+  /**
+   * Aborts the transaction. `drain` must resolve once no batch is in flight.
+   *
+   * @throws KafkaError on a fatal error such as PRODUCER_FENCED
+   */
   async abort(settled: () => Promise<unknown>): Promise<void> {
     this.#state.abort();
     this.#changed();
@@ -163,7 +181,7 @@ export class TransactionalIdentity implements ProducerIdentity {
     if (this.#state.phase === 'fatal') throw this.#state.error ?? this.#aborting();
   }
 
-  /** Nothing is asked any more; who still waits gets CLOSED. */
+  /** Stops sending requests and rejects all waiters with CLOSED. */
   close(): void {
     this.#closed = true;
     this.#timer?.cancel();
@@ -217,7 +235,7 @@ export class TransactionalIdentity implements ProducerIdentity {
     const known = error instanceof KafkaError ? error : new KafkaError('PROTOCOL_ERROR', { cause: error });
     if (known.code === 'CLOSED') this.#settleWaiters();
     if (known.retriable) {
-      // The coordinator may be gone with its connection.
+      // A lost connection may mean that the coordinator has moved.
       const { transactionalId } = this.#producer;
       if (request.kind === 'commit-offsets')
         this.#cluster.coordinatorMoved('group', request.job.group.groupId);
@@ -227,7 +245,7 @@ export class TransactionalIdentity implements ProducerIdentity {
     return {
       kind: 'fatal',
       error: new KafkaError(known.code, {
-        // The message of an error begins with its code.
+        // Strip the code prefix, which the constructor adds again.
         message: known.message.replace(`${known.code}: `, ''),
         fatal: true,
         cause: known,
@@ -262,7 +280,7 @@ export class TransactionalIdentity implements ProducerIdentity {
     }
   }
 
-  /** Nobody is asked any more. */
+  /** Whether the producer or the client is closed. */
   get #ended(): boolean {
     return this.#closed || this.#cluster.closed.aborted;
   }
@@ -282,7 +300,7 @@ export class TransactionalIdentity implements ProducerIdentity {
     if (this.#ended) return Promise.reject(this.#closedError());
     const { closed } = this.#cluster;
     return new Promise((resolve, reject) => {
-      // Only while somebody waits: the client may live much longer than this producer.
+      // Listen only while waiting, because the client may outlive this producer.
       const onClosed = (): void => this.#settleWaiters();
       const unlisten = (): void => {
         signal?.removeEventListener('abort', stop);

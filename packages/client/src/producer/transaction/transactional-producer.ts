@@ -1,4 +1,4 @@
-// A producer with a transactional id: the batching producer below, whose records go out in transactions only.
+// The public transactional producer, which wraps the batching producer.
 
 import type { CloseOptions } from '../../cluster/close-options.ts';
 import type { Cluster } from '../../cluster/cluster.ts';
@@ -9,37 +9,45 @@ import { Transactions, type Transaction, type TransactionOptions } from './trans
 import { TransactionalIdentity } from './transactional-identity.ts';
 
 export interface TransactionalProducerOptions extends ProducerOptions {
-  /** Names this producer over restarts: whoever begins with it last has it, and fences the one before. */
+  /**
+   * Identifies the producer across restarts (`transactional.id`). A new producer with the same id fences the
+   * previous one.
+   */
   readonly transactionalId: string;
-  /** ms that a transaction may take before the broker aborts it. Default: 60,000; a broker allows 900,000 unless told otherwise. */
+  /**
+   * Time in ms after which the coordinator aborts an open transaction (`transaction.timeout.ms`). Default:
+   * 60,000. Brokers allow up to 900,000 by default.
+   */
   readonly transactionTimeout?: number;
 }
 
 export interface TransactionalProducer extends AsyncDisposable {
   readonly transactionalId: string;
   /**
-   * Calls `body` in a transaction: commits when it returns, aborts when it throws.
-   *
+   * Runs `body` in a transaction (KIP-98). Commits when it returns and aborts when it throws.
    *     await producer.transaction(async (tx) => {
    *       await tx.send(orders, { key: 'o-1', value: order });
    *       await tx.send(payments, { key: 'o-1', value: payment });
    *     });
    *
-   * A transaction that had to be aborted for a passing reason calls `body` again, at most `retries` times.
-   * @throws what `body` threw, unchanged; KafkaError INVALID_STATE while another transaction is open; PRODUCER_FENCED (fatal) when another
-   *   producer has taken over the id
+   * If a transient error aborts the transaction, `body` is called again, at most `retries` times.
+   *
+   * @throws the error of `body`, KafkaError INVALID_STATE if another transaction is open, or the fatal
+   *   PRODUCER_FENCED if another producer has taken the id
    */
   transaction<T>(body: (tx: Transaction) => Promise<T> | T, options?: TransactionOptions): Promise<T>;
   /**
-   * Aborts an open transaction, whose call then rejects with CLOSED, and ends. Waits for what is under way, for `timeout` ms at most (or the producer's
-   * `closeTimeout`, where that is shorter): with no coordinator to be reached, the brokers abort the transaction after its own time-out.
+   * Closes the producer. An open transaction is aborted, and its `transaction()` call rejects with CLOSED.
+   *
+   * It waits at most `timeout` ms or the producer's `closeTimeout`, whichever is shorter. If the coordinator
+   * is unreachable, the transaction is aborted at its own timeout.
    */
   close(options?: CloseOptions): Promise<void>;
 }
 
 const DEFAULT_TRANSACTION_TIMEOUT = 60_000;
 
-/** @throws KafkaError INVALID_ARGUMENT */
+/** @throws KafkaError INVALID_ARGUMENT if an option is invalid */
 export function createTransactionalProducer(
   cluster: Cluster,
   options: TransactionalProducerOptions,
@@ -66,7 +74,7 @@ export function createTransactionalProducer(
     const over = cluster.clock.monotonic() + Math.min(closeTimeout, timeout ?? Infinity);
     const left = (): number => Math.max(0, over - cluster.clock.monotonic());
     await transactions.close(left());
-    // Records without an answer are in no transaction that will be committed: the caller of `transaction` knows.
+    // Unacknowledged records belong to a failed transaction, whose caller already gets an error.
     await producer.close({ timeout: left() }).catch(() => {});
     identity.close();
   };
@@ -77,7 +85,7 @@ export function createTransactionalProducer(
     close,
     [Symbol.asyncDispose]: () => close(),
   };
-  // The client holds it by this until it is closed: perhaps nobody else does while a transaction is open.
+  // This listener also keeps the producer from being garbage collected while a transaction is open.
   const clientClosed = (): void => void own.close({ timeout: 0 });
   cluster.closed.addEventListener('abort', clientClosed, { once: true });
   return own;

@@ -1,4 +1,5 @@
-// Bytes for a datanode. It answers `100 Continue` whether it was asked to or not, which fetch takes for a broken answer; so this is node:http.
+// Uploads a file to a DataNode. A DataNode sends `100 Continue` even if the request does not ask for it, and
+// fetch() treats that as a protocol error. So this module uses node:http.
 
 import { request as plainRequest } from 'node:http';
 import { request as secureRequest } from 'node:https';
@@ -7,7 +8,11 @@ import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { type HttpTarget, unreachable } from '../http-request.ts';
 
-/** Resolves to the whole answer. @throws Error that names the target when nothing answers in time */
+/**
+ * Resolves to the complete response.
+ *
+ * @throws RetriableError if the DataNode does not respond in time
+ */
 export async function sendFile(target: HttpTarget, url: string, content: Blob): Promise<Response> {
   const late = AbortSignal.timeout(target.timeout);
   const headers = {

@@ -1,4 +1,4 @@
-// The store against what a namenode and a datanode answer, as Hadoop 3.4 does.
+// Tests the store against a fake NameNode and DataNode that respond as Hadoop 3.4 does.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { test, type TestContext } from 'node:test';
 import { buffer } from 'node:stream/consumers';
 import { WebHdfsStore } from './webhdfs-store.ts';
 
-/** Files by their whole paths, behind WebHDFS. */
+/** Starts a fake WebHDFS server, and returns its files by absolute path. */
 async function hadoop(
   t: TestContext,
 ): Promise<{ readonly url: string; readonly files: Map<string, Buffer> }> {
@@ -52,7 +52,7 @@ async function hadoop(
         return json(200, { FileStatuses: { FileStatus: names } });
       }
       default:
-        // As a datanode does, without having been asked.
+        // A DataNode sends 100 Continue even if the request does not ask for it.
         response.writeContinue();
         void buffer(request).then((content) => {
           files.set(path.replace('/data', ''), content);

@@ -1,8 +1,6 @@
-// Stores an archive in HDFS through the WebHDFS REST API, directly or behind Knox.
-//
+// Stores an archive in HDFS through the WebHDFS REST API, directly or through a Knox gateway.
 //     CREATE ──307──> a DataNode receives the bytes          RENAME is atomic, and fails if the target exists
-//
-// Invariants: a file is renamed only after its length was verified. Of two workers that claim a name, the one
+// Invariants: a file is renamed only after its length has been verified. If two workers claim a name, the one
 // whose RENAME succeeds owns it.
 
 import { openAsBlob } from 'node:fs';
@@ -13,7 +11,7 @@ import { type HttpTarget, refuseLogin, request, unreachable } from '../http-requ
 import { sendFile } from './send-file.ts';
 
 export interface WebHdfsOptions {
-  /** Ends with `/webhdfs/v1`. */
+  /** The base URL, which ends with `/webhdfs/v1`. */
   readonly url: string;
   /** Absolute path of the archive. */
   readonly folder: string;

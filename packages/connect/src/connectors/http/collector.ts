@@ -1,16 +1,14 @@
 // The HTTP server of the `http` source. It turns the JSON body of a POST into records:
-//
-//     navigator.sendBeacon('/collect', JSON.stringify({ page: '/books' }))      one record, or an array of records
-//
+//     navigator.sendBeacon('/collect', JSON.stringify({ page: '/books' }))      one record, or an array of
+//     records
 //     204 stored                          400 not JSON, or not a valid record       413 too large
 //     429 this address sent too much      503 not stored, retry
-//
 // The clients are anonymous.
 //
 // Invariants:
 // - The status is 204 only if every record of the request is stored.
 // - Memory is bounded by `maxBodyBytes` times `maxRequests`.
-// - Idle connections and slow uploads give way to new ones.
+// - At the limits, idle connections and slow uploads are closed in favour of new ones.
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Clock } from '@moldau/runtime';
@@ -25,9 +23,9 @@ export interface CollectorOptions {
   readonly origins: readonly string[];
   readonly maxBodyBytes: number;
   readonly maxConnections: number;
-  /** Concurrent requests of all clients together. */
+  /** Maximum number of concurrent requests, across all clients. */
   readonly maxRequests: number;
-  /** Requests per second from one address. */
+  /** Maximum number of requests per second from one address. */
   readonly maxRate: number;
   /** The header in which a proxy reports the client's address. Only its last entry comes from the proxy. */
   readonly addressHeader: string | undefined;
@@ -35,9 +33,9 @@ export interface CollectorOptions {
   readonly store: (values: readonly Readonly<Record<string, unknown>>[]) => Promise<void>;
 }
 
-/** Per request. A record takes far more memory than the three bytes that it may have as JSON. */
+/** The limit per request. A record takes far more memory than the three bytes that it may have as JSON. */
 const MAX_RECORDS = 1000;
-/** Time for a whole request to arrive. */
+/** Timeout for receiving a complete request. */
 const REQUEST_TIMEOUT_MS = 10_000;
 /** The fraction of `maxRequests` that one address may use. */
 const MAX_FRACTION_PER_ADDRESS = 0.1;

@@ -54,7 +54,7 @@ void test('takes no request of thousands of records, and no address for another'
   const from = async (...addresses: string[]): Promise<number> =>
     (await post(running, '{}', { 'x-forwarded-for': addresses.join(', ') })).status;
   assert.equal((await post(running, `[${'{},'.repeat(1000)}{}]`)).status, 413);
-  // One that says what it will send, and does not: a tenth of all places is one here.
+  // This client announces a body and never sends it. That uses up its address's limit of one request.
   const url = new URL(running.status[0]!.address!);
   const silent = createConnection(Number(url.port), url.hostname);
   silent.on('error', () => {});
@@ -77,7 +77,7 @@ void test('lets pages of the named origins send, and no address too much', async
     (await asked(origin)).headers.get('access-control-allow-origin');
   assert.equal(await allowed('https://shop.example'), 'https://shop.example');
   assert.equal(await allowed('https://other.example'), null);
-  // Two seconds at most lie in between.
+  // The four requests span at most two one-second windows.
   const statuses = await Promise.all([1, 2, 3, 4].map(async () => (await post(running, '{}')).status));
   assert.ok(statuses.includes(429));
 });

@@ -1,4 +1,4 @@
-// Source `http`: a collector of what pages send, such as clicks.
+// Source `http`: collects events, such as clicks, that web pages send.
 
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';

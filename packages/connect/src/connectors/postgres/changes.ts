@@ -41,7 +41,11 @@ export const KAFKA_KEY_NAMES = ['__connect_topic', '__connect_partition', '__con
 
 const NO_COLUMNS: ReadonlyMap<string, Data> = new Map();
 
-/** @throws RecordError or DataError if the record is not a row */
+/**
+ * Converts a record to a change.
+ *
+ * @throws RecordError or DataError if the record is not a row
+ */
 export function toChange(record: SinkRecord, rules: ChangeRules): Change {
   const table = tableFor(record, rules);
   if (record.value === null) {
@@ -60,7 +64,11 @@ export function toChange(record: SinkRecord, rules: ChangeRules): Change {
   return { table, action: 'write', key, fields };
 }
 
-/** @throws RecordError */
+/**
+ * Returns the name of the record's table.
+ *
+ * @throws RecordError if the name is invalid
+ */
 export function tableFor(record: SinkRecord, rules: ChangeRules): string {
   const table = foldCase(rules.tableName(record), rules);
   const parts = table.split('.');

@@ -152,7 +152,11 @@ export function encodeInterval(value: unknown, schema: DataSchema | undefined, c
   return value;
 }
 
-/** @param precision fraction digits of the column, or -1 for PostgreSQL's maximum of 6 */
+/**
+ * Throws a DataError if the column would round the value.
+ *
+ * @param precision fraction digits of the column, or -1 for PostgreSQL's maximum of 6
+ */
 function checkPrecision(nanos: bigint, precision: number, value: unknown): void {
   const digits = precision < 0 || precision > 6 ? 6 : precision;
   if (nanos % 10n ** BigInt(9 - digits) !== 0n)

@@ -67,7 +67,11 @@ const DRIVER_TUNING = new Set([
 const NON_VALIDATING_FACTORY = 'org.postgresql.ssl.NonValidatingFactory';
 const SYNTAX = /^(?:jdbc:)?postgres(?:ql)?:(?:\/\/([^/?]*)(?:\/([^?]*))?|([^/?][^?]*))(?:\?(.*))?$/;
 
-/** @throws RangeError with a sentence that says what is wrong */
+/**
+ * Parses a JDBC or libpq URL.
+ *
+ * @throws RangeError with a message for the operator if the URL is invalid
+ */
 export function parseConnectionUrl(url: string): ConnectionUrl {
   const [matched, authority = '', path, barePath, query = ''] = SYNTAX.exec(url.trim()) ?? [];
   if (matched === undefined) {

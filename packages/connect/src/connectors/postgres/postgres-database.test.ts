@@ -37,7 +37,7 @@ test('sends only the configured password, never PGPASSWORD of the process', asyn
     if (original === undefined) delete process.env.PGPASSWORD;
     else process.env.PGPASSWORD = original;
   });
-  // A hostile server answers the startup message with AuthenticationCleartextPassword.
+  // A hostile server responds to the startup message with AuthenticationCleartextPassword.
   const received: string[] = [];
   const server = createServer((socket) => {
     t.after(() => socket.destroy());

@@ -17,7 +17,7 @@ export interface DatabaseOptions {
   /** A `user` or `password` parameter of the URL takes precedence, as in the JDBC driver. */
   readonly user?: string | undefined;
   readonly password?: string | undefined;
-  /** Default: 10. */
+  /** The size of the pool. Default: 10. */
   readonly maxConnections?: number | undefined;
   /** Time after which an idle connection is closed. Default: 10 seconds. */
   readonly idleTimeoutMs?: number | undefined;
@@ -49,7 +49,11 @@ export class PostgresDatabase {
     this.#searchPath = searchPath;
   }
 
-  /** Does not connect. @throws ConnectorFailure if a certificate or key file cannot be used */
+  /**
+   * Creates the pools without connecting.
+   *
+   * @throws ConnectorFailure if a certificate or key file cannot be used
+   */
   static async open(options: DatabaseOptions): Promise<PostgresDatabase> {
     const { Pool } = await import('pg');
     const { url } = options;
@@ -79,7 +83,8 @@ export class PostgresDatabase {
           keepAlive: url.keepAlive,
         });
         // The pool replaces an idle connection that breaks. A connection that breaks between two statements
-        // fails the next statement. Neither event needs handling, but an unhandled one ends the process.
+        // fails the next statement. Neither event needs handling, but an unhandled 'error' event would crash
+        // the process.
         pool.on('error', () => {});
         pool.on('connect', (connection) => void connection.on('error', () => {}));
         return { address: `${host}:${port}/${url.database ?? ''}`, pool };
@@ -163,7 +168,10 @@ async function connectToServer(routes: Route[]): Promise<{ connection: PoolClien
   }
 }
 
-/** For statements that contain no record data: an error of a data class is caused by the configuration. */
+/**
+ * Rethrows the error of a statement that contains no record data. A data error there is caused by the
+ * configuration, so it becomes a ConnectorFailure.
+ */
 export function notRecordError(error: unknown): never {
   if (error instanceof RecordError)
     throw new ConnectorFailure(messageOf(error.cause), { cause: error.cause });

@@ -8,11 +8,14 @@ import { ConnectorFailure, RecordError, RetriableError } from '../../connector.t
 import { messageOf } from '../../sink/patience.ts';
 
 /**
- * Cardinality, data exception, integrity constraint, view check option, program limit (row size, index entry
- * size, column count, nesting depth), and RAISE or ASSERT in a trigger.
+ * SQLSTATEs that a record causes: cardinality, data exception, integrity constraint, view check option,
+ * program limit (row size, index entry size, column count, nesting depth), and RAISE or ASSERT in a trigger.
  */
 const RECORD_STATES = /^(?:21|22|23|44|54|P0001|P0004)/;
-/** Connection, transaction state, lost prepared statement, rollback, resources, locks, shutdown, I/O. */
+/**
+ * Retriable SQLSTATEs: connection, transaction state, lost prepared statement, rollback, resources, locks,
+ * shutdown, I/O.
+ */
 const RETRIABLE_STATES = /^(?:08|25|26|40|53|55P03|55006|57|58)/;
 const CERTIFICATE_ERRORS = /CERT|SELF_SIGNED|UNABLE_TO_VERIFY|^ERR_OSSL/;
 const HINTS: readonly (readonly [RegExp, string])[] = [

@@ -1,4 +1,4 @@
-// What the two PostgreSQL sink definitions share: their common configs, and opening the sink.
+// The code that both PostgreSQL sinks share: their common configs, and opening the sink.
 
 import type { GatheringTarget } from '../../connector.ts';
 import { optional, readablePath, secret, type Setting, text } from '../../settings/setting.ts';
@@ -20,7 +20,7 @@ export const COMMON_SETTINGS = {
   }),
 };
 
-/** A config that names a time zone. */
+/** Defines a config that names a time zone. */
 export function timeZoneSetting(doc: string): Setting<TimeZone | undefined> {
   return {
     ...optional(text(doc)),
@@ -46,14 +46,14 @@ function tlsFiles(url: string): readonly string[] {
   return [rootCertFile, certFile, keyFile].filter((file) => file !== undefined);
 }
 
-/** @param url a URL without problems */
+/** Returns a warning for each ignored parameter of a valid URL. */
 export function urlWarnings(url: string): readonly string[] {
   return parseConnectionUrl(url).ignored.map(
     (name) => `The parameter ${name} of "connection.url" has no effect: it only tunes a Java driver.`,
   );
 }
 
-/** Takes ownership of the database. */
+/** Opens the sink. The sink takes ownership of `options.database` and closes it. */
 export async function openPostgresSink(
   options: WriterOptions & { readonly database: PostgresDatabase },
   log: (message: string) => void,

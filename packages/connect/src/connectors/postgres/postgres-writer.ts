@@ -36,7 +36,7 @@ export interface WriterOptions extends RowOptions {
   readonly mode: InsertMode;
   /** Returns undefined for a record that is skipped. @throws RecordError or DataError */
   readonly toChange: (record: SinkRecord) => Change | undefined;
-  /** Tells the user how to enable creating tables. Undefined if it is enabled. */
+  /** The error hint that explains how to enable table creation. Undefined if it is enabled. */
   readonly creationHint: string | undefined;
 }
 
@@ -225,7 +225,11 @@ export class PostgresWriter implements PartitionWriter {
     throw new ReadAgain('Another worker has written records of this partition.');
   }
 
-  /** @throws RecordError after rolling back the rows of `part` */
+  /**
+   * Writes the rows in `part` under a savepoint.
+   *
+   * @throws RecordError after rolling back to the savepoint
+   */
   async #write(query: Query, part: Batch['rows'], plans: Batch['plans']): Promise<void> {
     await query('savepoint part');
     for (const group of groupRows(part.map(({ row }) => row))) {

@@ -1,4 +1,4 @@
-// The PostgreSQL sinks against a real server.
+// Tests the PostgreSQL sinks against a real server.
 import assert from 'node:assert/strict';
 import { after, describe, test } from 'node:test';
 import { testDatabase } from '@moldau/broker/testing/test-database.ts';

@@ -14,7 +14,7 @@ import type { Column, TableDefinition } from './table-definition.ts';
 export interface RowOptions {
   readonly zone: TimeZone;
   readonly instants: InstantType;
-  /** Tells the user how to enable adding columns. Undefined if it is enabled. */
+  /** The error hint that explains how to enable adding columns. Undefined if it is enabled. */
   readonly evolutionHint: string | undefined;
 }
 
@@ -49,7 +49,11 @@ export class TablePlan {
     this.#options = options;
   }
 
-  /** @throws RecordError if the table cannot store the change exactly */
+  /**
+   * Encodes a change as a row, and plans the columns that it needs.
+   *
+   * @throws RecordError if the table cannot store the change exactly
+   */
   encode({ table, action, key, fields }: Change): Row {
     const added = new Map<string, Column>();
     // A new table gets the columns of the whole batch, even if columns may not be added later.

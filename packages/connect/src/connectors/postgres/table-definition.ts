@@ -74,7 +74,7 @@ export function quoteIdentifier(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
 }
 
-/** @throws RecordError if PostgreSQL would reject or alter the identifier */
+/** Throws a RecordError if PostgreSQL would reject or alter the identifier. */
 export function checkIdentifier(kind: 'column' | 'table', name: string): void {
   let problem: string | undefined;
   if (name === '') problem = 'is empty';

@@ -1,4 +1,4 @@
-// The sink `s3` on a real store.
+// Tests the `s3` sink against a real object store.
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

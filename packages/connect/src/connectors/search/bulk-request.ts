@@ -24,7 +24,7 @@ export interface BulkOptions {
   readonly timeFields: readonly string[];
   /** The source of ids: the record's key, its topic, partition and offset, or the search engine. */
   readonly ids: (topic: string) => 'key' | 'offset' | 'generated';
-  /** What a null key does if ids are keys. */
+  /** How to handle a null key if ids come from keys. */
   readonly nullKeys: 'offset' | 'fail';
   /** The header that holds the version. Default: the offset is the version. */
   readonly versionHeader: string | undefined;
@@ -33,7 +33,7 @@ export interface BulkOptions {
   readonly method: 'insert' | 'upsert';
 }
 
-/** What a record does in an index, apart from the document. */
+/** The operation that a record performs on an index, without the document. */
 export interface BulkAction {
   readonly record: SinkRecord;
   readonly type: 'index' | 'create' | 'update' | 'delete';
@@ -54,7 +54,7 @@ const INVALID_INDEX = /^$|^[-_+]|^\.\.?$|[\\/*?"<>|,#: \p{Cc}\p{Cs}]/u;
 /** Returns undefined if the record is skipped. @throws RecordError or DataError */
 export function toAction(record: SinkRecord, options: BulkOptions): BulkAction | undefined {
   let ids = options.ids(record.topic);
-  // A data stream cannot replace a document, so it would drop every record of a key but the first.
+  // A data stream cannot replace a document, so it would keep only the first record of each key.
   if (ids === 'key' && options.streams) ids = 'offset';
   if (record.value === null) {
     if (options.nulls === 'fail')

@@ -1,5 +1,5 @@
-// Creates what documents need in the search engine: the connector's template, indexes, data streams and mappings.
-//
+// Creates the resources that documents need in the search engine: the connector's template, indexes, data
+// streams and mappings.
 // Invariants: nothing is created before the first record, because the search engine can be unavailable at
 // startup. Mappings are never cached, because other writers and rollovers change them.
 
@@ -12,7 +12,9 @@ export interface CatalogOptions {
   readonly engine: SearchEngine;
   /** An index template as JSON text. */
   readonly template: string | undefined;
-  /** What is created for a name that does not exist. `nothing` fails the task. */
+  /**
+   * The kind of resource to create for a name that does not exist. With `nothing`, the task fails instead.
+   */
   readonly creates: 'index' | 'stream' | 'nothing';
 }
 

@@ -47,7 +47,7 @@ export interface NewField {
 
 export interface EncodedDocument {
   readonly source: Readonly<Record<string, unknown>>;
-  /** By dotted path. */
+  /** The fields without a mapping, by dotted path. */
   readonly newFields: ReadonlyMap<string, NewField>;
 }
 
@@ -75,7 +75,11 @@ const FIELD_TYPES: Readonly<Partial<Record<SchemaType, string>>> = {
 
 const fieldSchemas = remembered(({ fields = [] }) => new Map(fields.map((field) => [field.field, field])));
 
-/** @throws DataError if the index cannot store the value exactly */
+/**
+ * Encodes a record value as a document.
+ *
+ * @throws DataError if the index cannot store the value exactly
+ */
 export function encodeDocument(
   value: unknown,
   schema: DataSchema | undefined,

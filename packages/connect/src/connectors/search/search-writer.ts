@@ -34,7 +34,7 @@ import {
 } from './index-mapping.ts';
 import { requireJson, type SearchEngine } from './search-engine.ts';
 
-/** Why a record is not stored. Each kind has its own config. */
+/** The reason that a record is not stored. Each reason has its own config. */
 export type Rejection = 'null' | 'invalid' | 'malformed' | 'conflict';
 
 export interface SearchWriterOptions {
@@ -171,7 +171,11 @@ export class SearchWriter implements RecordTarget {
     for (const failure of failures) reject(...failure);
   }
 
-  /** @throws RecordError if the search engine rejects the request as a whole for its size or syntax */
+  /**
+   * Sends one bulk request.
+   *
+   * @throws RecordError if the search engine rejects the entire request for its size or syntax
+   */
   async #send(items: readonly BulkItem[], signal: AbortSignal): Promise<readonly ItemResult[]> {
     const body = items.map(formatItem).join('');
     const response = await this.#options.engine.send({ method: 'POST', path: '/_bulk', body, signal });

@@ -1,25 +1,30 @@
-// Follows one log by its path: the file that is there now, and earlier files that may have unread lines.
-//
+// Follows one log by its path. That covers the file currently at the path, and earlier files that may have
+// unread lines.
 //     path ──> current     the file at the path, read whenever it grows
-//              rotated     files that were at the path. A program may keep writing to one after it is renamed.
-//
-// Rotation changes and reuses file names and inode numbers. A file is therefore identified by its mark, a hash of
+//              rotated     files that were at the path. A program may keep writing to one after it is
+//                          renamed.
+// Rotation changes and reuses file names and inode numbers. A file is therefore identified by its mark, a
+// hash of
 // the bytes just before the read position:
-//
 //     access.log      ......................|mark|<── position
-//     access.log.1    same mark: the same file, renamed or copied      another mark, or shorter: a different file
+//     access.log.1    same mark: the same file, renamed or copied      another mark, or shorter: a different
+//                                                                      file
+// After a rename, this module still has the file open. After a copy and truncation, it searches for the copy
+// in the same directory.
 //
-// After a rename, the file is still open here. After a copy and truncation, the copy is searched beside the path.
-//
-// Invariants: a position advances only after its lines are stored; a line is never split into several records.
+// Invariants: a position advances only after its lines are stored. A line is never split into several
+// records.
 
 import { createHash } from 'node:crypto';
 import type { LogFile, LogFiles } from './log-files.ts';
 
 export interface LogPosition {
-  /** In bytes. */
+  /** The read position, in bytes. */
   readonly position: number;
-  /** Undefined if Kafka Connect's file source stored the position. It then applies to whichever file is there. */
+  /**
+   * The hash that identifies the file. Undefined if Kafka Connect's file source stored the position, which
+   * then applies to whichever file is at the path.
+   */
   readonly mark?: string | undefined;
   /** True if the position is inside a line whose remainder must be discarded. */
   readonly midLine?: true | undefined;
@@ -34,7 +39,7 @@ export interface LogReader {
   readonly files: LogFiles;
   /** Monotonic time, in milliseconds. */
   readonly now: () => number;
-  /** Its size limits one read, and so the length of a line. */
+  /** The read buffer. Its size limits the length of a line. */
   readonly buffer: Uint8Array;
   /** Resolves when these complete lines are stored. */
   readonly store: (path: string, lines: Uint8Array) => Promise<void>;
@@ -45,7 +50,7 @@ export interface LogReader {
 
 interface TrackedFile extends LogPosition {
   readonly file: LogFile | undefined;
-  /** When it last had new lines, on the monotonic clock. */
+  /** The monotonic time at which the file last had new lines. */
   readonly grewAt: number;
 }
 
@@ -61,7 +66,7 @@ export class FollowedLog {
   #current: TrackedFile | undefined;
   #rotated: readonly TrackedFile[];
 
-  /** @param fromEnd skip the lines that the file has now, unless `state` shows that it was read before */
+  /** @param fromEnd skip the file's existing lines, unless `state` shows that it was read before */
   constructor(path: string, reader: LogReader, state: LogState, fromEnd: boolean) {
     this.path = path;
     this.#reader = reader;
@@ -152,7 +157,10 @@ export class FollowedLog {
     this.#rotated = this.#rotated.flatMap((each) => (each === old ? (next ?? []) : each));
   }
 
-  /** Returns a rotated file with an open handle, wherever it is now, or undefined if it was deleted. */
+  /**
+   * Returns a rotated file with an open handle, under whichever name it now has, or undefined if it was
+   * deleted.
+   */
   async #locate(tracked: TrackedFile): Promise<TrackedFile | undefined> {
     if (tracked.file !== undefined && (await matches(tracked.file, tracked))) return tracked;
     const file = isIdentifiable(tracked) ? await this.#findCopy(tracked) : undefined;
@@ -189,7 +197,11 @@ export class FollowedLog {
     return isSame ? file : undefined;
   }
 
-  /** @param isFinal the file will not grow, so its last line needs no newline */
+  /**
+   * Reads and stores the complete lines in the next buffer of a file.
+   *
+   * @param isFinal the file will not grow, so its last line needs no newline
+   */
   async #readLines(tracked: TrackedFile, isFinal: boolean): Promise<{ next: TrackedFile; full: boolean }> {
     const { buffer, store, rejectLongLine, now } = this.#reader;
     const file = tracked.file!;

@@ -1,11 +1,12 @@
 // Finds and opens the files that `tail` follows. Patterns look like `/var/log/nginx/*.log` or
 // `/srv/*/logs/access.log`.
-//
-// A log directory is often writable by the application that logs into it, so its entries are untrusted. One may be a
+// A log directory is often writable by the application that logs into it, so its entries are untrusted. One
+// may be a
 // FIFO, whose open() blocks forever, or a symbolic link to a file that the application could not read itself.
-//
-// Invariants: opening never blocks; only regular files are read; the location check applies to the file that was
-// opened, so replacing a file with a link between the check and the open gains nothing.
+// Invariants:
+// - Opening never blocks, and only regular files are read.
+// - The location check applies to the file that was opened. Replacing a file with a link between the check
+//   and the open cannot bypass it.
 
 import { constants } from 'node:fs';
 import { open, realpath, stat } from 'node:fs/promises';

@@ -1,4 +1,4 @@
-// Logs on a simulated disk, rotated in the ways that there are, with and without a restart in between.
+// Tests every kind of log rotation on a simulated disk, with and without a restart during the rotation.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SimulatedClock } from '@moldau/runtime/simulated/simulated-clock.ts';
@@ -8,7 +8,7 @@ import { LogFollower } from './log-follower.ts';
 
 const LOG = '/logs/access.log';
 
-/** A machine with logs, on which one follower after the other runs. */
+/** A simulated machine with log files and a follower that can be restarted. */
 class LogWorld {
   readonly disk = new SimulatedDisk();
   readonly clock = new SimulatedClock();
@@ -16,7 +16,7 @@ class LogWorld {
   readonly told: string[] = [];
   readonly patterns: readonly string[];
   lines: string[] = [];
-  /** Lines are refused. */
+  /** If true, storing lines fails. */
   down = false;
   #follower: LogFollower;
 
@@ -56,7 +56,7 @@ class LogWorld {
     return new LogFollower({ reader, offsets, patterns: this.patterns, fromEnd });
   }
 
-  /** The process ends, and another one begins. */
+  /** Replaces the follower, as a process restart would. */
   restart(fromEnd = false): void {
     this.#follower = this.#start(fromEnd);
   }
@@ -86,7 +86,7 @@ class LogWorld {
     await this.writeText(to, Buffer.from(content).toString());
   }
 
-  /** Looks until there is nothing more, and gives what was new. */
+  /** Polls until no data is left, and returns the new lines. */
   async look(): Promise<readonly string[]> {
     while (await this.#follower.poll());
     await this.#follower.poll();
@@ -126,7 +126,7 @@ for (const restarted of [false, true]) {
     await world.disk.rename(LOG, `${LOG}.1`);
     await world.write(LOG, 'four of the new file');
     if (restarted) world.restart();
-    // The program has not been told yet.
+    // The application has not reopened its log yet.
     await world.write(`${LOG}.1`, 'three');
     assert.deepEqual(await world.look(), ['two', 'three', 'four of the new file']);
     await world.write(`${LOG}.1`, 'late');

@@ -34,7 +34,11 @@ export class LogFollower {
     this.#options = options;
   }
 
-  /** Polls until the signal is aborted. @throws ConnectorFailure */
+  /**
+   * Polls until the signal is aborted.
+   *
+   * @throws ConnectorFailure if a line cannot be sent and errors.tolerance is none
+   */
   async follow(intervalMs: number, clock: Clock, signal: AbortSignal): Promise<void> {
     try {
       while (!signal.aborted) if (!(await this.poll(signal))) await pauseFor(clock, intervalMs, signal);

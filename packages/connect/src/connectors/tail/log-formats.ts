@@ -43,7 +43,11 @@ const WEB_SCHEMA: DataSchema = {
   ],
 };
 
-/** @throws an error if the line does not have the format */
+/**
+ * Parses a line as a record.
+ *
+ * @throws DataError if the line does not match the format
+ */
 export function readLine(line: string, format: LogFormat): SourceRecord {
   if (format === 'text') return { value: line, valueSchema: TEXT };
   if (format === 'json') return { value: parseJson(line) };

@@ -1,4 +1,4 @@
-// The source on a real broker and real files.
+// Tests the `tail` source with a real broker and real files.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, mkdtempSync, renameSync, rmSync, symlinkSync } from 'node:fs';

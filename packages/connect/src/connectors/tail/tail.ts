@@ -49,7 +49,7 @@ export const tail = defineSource({
   async open(context) {
     const { settings, clock, signal, allowedPaths } = context;
     const patterns = settings.file.map((path) => resolve(path));
-    // The rotated copies of a file that is named without a wildcard are beside it.
+    // If a file is named without a wildcard, also allow its directory, which holds the rotated copies.
     const roots = patterns
       .map((pattern) => patternRoot(pattern))
       .flatMap((root) => (root.endsWith('/') ? root : [root, dirname(canonicalPath(root))]));
@@ -105,7 +105,8 @@ function lineSender({
     for (const [index, result] of results.entries()) {
       if (result.status === 'fulfilled') continue;
       if (recordFault(result.reason) === undefined) throw result.reason;
-      // A broker rejects a whole batch for one invalid record. Sending a record alone shows whether it was that one.
+      // A broker rejects an entire batch for one invalid record. Resending each record alone identifies the
+      // invalid one.
       const { line, record } = parsed[index]!;
       await send(record).catch((error: unknown) => {
         if (recordFault(error) === undefined) throw error;

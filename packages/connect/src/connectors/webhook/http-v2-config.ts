@@ -35,7 +35,10 @@ const V1_NAMES = new Map([
 
 const V2_DEFAULTS = { 'request.body.format': 'json', 'batch.json.as.array': false };
 
-/** Returns any other connector's config unchanged. Appends validation errors to `problems`. */
+/**
+ * Translates an HTTP Sink V2 config, and returns any other config unchanged. Appends validation errors to
+ * `errors`.
+ */
 export function translateHttpV2(given: GivenSettings, problems: string[]): GivenSettings {
   if (!`.${HTTP_V2_CLASS}`.endsWith(`.${settingText(given['connector.class'])}`)) return given;
   const {
@@ -54,7 +57,7 @@ export function translateHttpV2(given: GivenSettings, problems: string[]): Given
     problems.push('"api1.test.api" is not supported: no test record is sent. Set it to false.');
   const translated = Object.entries(rest).flatMap(([name, value]) => {
     if (!/^api\d+\./.test(name)) return [[name, value] as const];
-    // Forms send every config, and leave the unused ones empty.
+    // Web forms send every config, and leave the unused ones empty.
     if (value === '') return [];
     const v1Name = V1_NAMES.get(name);
     if (v1Name === undefined) problems.push(`"${name}" is not supported. Remove it.`);

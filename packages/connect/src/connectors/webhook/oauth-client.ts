@@ -1,5 +1,5 @@
-// Obtains access tokens with the OAuth 2.0 client credentials grant (RFC 6749, section 4.4).
-//
+// Authenticates webhook requests, with OAuth 2.0 access tokens from the client credentials grant (RFC 6749,
+// section 4.4) or with signatures.
 // Invariants: a token is reused until the receiver rejects it. No error message contains a token or a secret.
 
 import { ConnectorFailure, RetriableError } from '../../connector.ts';
@@ -27,7 +27,11 @@ export class OAuthClient {
     this.#options = options;
   }
 
-  /** Returns the value of the Authorization header. @param refresh whether to request a new token */
+  /**
+   * Returns the value of the Authorization header.
+   *
+   * @param refresh whether to request a new token
+   */
   async authorization(refresh: boolean, signal: AbortSignal): Promise<string> {
     if (refresh || this.#token === undefined) this.#token = await this.#requestToken(signal);
     return `Bearer ${this.#token}`;

@@ -1,20 +1,29 @@
-// Signs requests as Standard Webhooks says, for which receivers have libraries in most languages:
+// Signs requests according to the Standard Webhooks specification, which has verification libraries in most
+// languages:
 //
-//     webhook-id: clicks+0+17+42      webhook-timestamp: 1797768000      webhook-signature: v1,BASE64(HMAC-SHA256(id.timestamp.body))
+//     webhook-id: clicks+0+17+42
+//     webhook-timestamp: 1797768000
+//     webhook-signature: v1,BASE64(HMAC-SHA256(id.timestamp.body))
 
 import { createHmac } from 'node:crypto';
 
-/** Bytes that a secret has to have. */
 const LEAST = 16;
 
-/** The key in a secret such as `whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw`; undefined: it is none. */
+/**
+ * Decodes the key in a secret such as `whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw`. Returns undefined if the
+ * secret is malformed or too short.
+ */
 export function signingKey(secret: string): Buffer | undefined {
   const text = secret.replace(/^whsec_/, '');
   const key = Buffer.from(text, 'base64');
   return /^[A-Za-z0-9+/]+=*$/.test(text) && key.length >= LEAST ? key : undefined;
 }
 
-/** `now`: ms since 1970. */
+/**
+ * Returns the timestamp and signature headers of a request.
+ *
+ * @param now milliseconds since the Unix epoch
+ */
 export function signatureHeaders(
   key: Buffer,
   id: string,

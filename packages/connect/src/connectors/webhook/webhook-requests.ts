@@ -45,7 +45,11 @@ export class WebhookRequests {
     return this.url.includes('${');
   }
 
-  /** @throws RecordError or DataError */
+  /**
+   * Converts a record to its part of a request.
+   *
+   * @throws RecordError or DataError if the URL or the body cannot be built from the record
+   */
   toMessage(record: SinkRecord): Message {
     const deletes = record.value === null && this.#settings['behavior.on.null.values'] === 'delete';
     return {
@@ -117,7 +121,7 @@ function lookUp(name: string, { topic, key, keySchema, value, valueSchema }: Sin
   return typeof found === 'string' ? found : JSON.stringify(found);
 }
 
-/** The limit of common servers for a whole request line. */
+/** The limit that common servers have for the entire request line. */
 const MAX_URL_PART_LENGTH = 8000;
 
 function urlPart(name: string, text: string | undefined): string {

@@ -197,7 +197,11 @@ export function batchSize(settings: WebhookSettings): number {
 /** The HTTP client sets these itself, and fails every request that has them. */
 const CONNECTION_HEADERS = ['content-length', 'expect', 'keep-alive', 'transfer-encoding', 'upgrade'];
 
-/** @throws TypeError if a header is invalid */
+/**
+ * Returns the headers that every request has.
+ *
+ * @throws TypeError if a header is invalid
+ */
 export function requestHeaders(settings: WebhookSettings): Record<string, string> {
   const separated = [settings.headers, settings['sensitive.headers']].flatMap(
     (each) => each?.split(settings['header.separator']) ?? [],

@@ -1,11 +1,12 @@
 // Delivers records to an HTTP receiver, and classifies its responses.
 //
-//     2xx                             delivered
-//     408, 425, 429, 5xx, no response the receiver's fault: retried
-//     3xx, 401, 403, 404, 405, 410    the configuration's fault. 404 and 410 are the record's if it is in the URL
-//     any other status                the record's fault
-//
-// Invariants: requests are sent in the order of the records. When a batch is retried, records whose outcome is
+//     2xx                               delivered
+//     408, 425, 429, 5xx, no response   the receiver is unavailable: retried
+//     3xx, 401, 403, 404, 405, 410      a config error (404 and 410 are record errors if the URL has record
+//                                       data)
+//     any other status                  a record error
+// Invariants: requests are sent in the order of the records. When a batch is retried, records whose outcome
+// is
 // known are not sent again.
 
 import type { Clock } from '@moldau/runtime';
@@ -44,7 +45,10 @@ class DeliveryError extends RecordError {
   }
 }
 
-/** Confluent's default of `max.retries`. It applies to a status that blames the record and is retried anyway. */
+/**
+ * Confluent's default for `max.retries`. It applies when a status indicates a record error but is configured
+ * to be retried.
+ */
 const DEFAULT_RECORD_RETRIES = 10;
 
 export class WebhookWriter implements RecordTarget {
@@ -52,7 +56,7 @@ export class WebhookWriter implements RecordTarget {
   /** The response to a delivered record, or the error of a rejected one. Null if the record is skipped. */
   readonly #outcomes = new WeakMap<SinkRecord, HttpResponse | Error | null>();
   readonly #reported = new WeakSet<SinkRecord>();
-  /** Failed attempts of the request that starts with a record. */
+  /** The number of failed attempts of each request, keyed by its first record. */
   readonly #failures = new WeakMap<SinkRecord, number>();
 
   constructor(options: WebhookWriterOptions) {
@@ -96,7 +100,11 @@ export class WebhookWriter implements RecordTarget {
     return undefined;
   }
 
-  /** @throws RecordError if a record of the batch is at fault */
+  /**
+   * Sends one request and records its outcome.
+   *
+   * @throws RecordError if a record of the batch is at fault
+   */
   async #deliver(batch: readonly Message[], signal: AbortSignal): Promise<void> {
     const { settings, oauth } = this.#options;
     let response: HttpResponse | undefined;

@@ -102,7 +102,7 @@ void test('classifies responses as the fault of a record, the config or the rece
   }
 });
 
-/** Runs Confluent's class name, and retries as the runtime does. */
+/** Runs the sink under Confluent's class name, and retries as the runtime does. */
 async function deliver(
   url: string,
   settings: Readonly<Record<string, unknown>>,

@@ -111,7 +111,11 @@ export class AvroSchemaParser {
     this.#qualifiedUnionFields = qualifiedUnionFields;
   }
 
-  /** @throws DataError */
+  /**
+   * Parses the text of a schema.
+   *
+   * @throws DataError if the schema is invalid
+   */
   parse(text: string): AvroType {
     return this.#type(parseJson(text), '');
   }

@@ -1,5 +1,5 @@
-// The `connect.*` attributes with which Confluent's converters keep a Connect schema's name, version and
-// parameters in a registered schema. Debezium's logical types travel in them.
+// The `connect.*` attributes in which Confluent's converters store a Connect schema's name, version and
+// parameters in a registered schema. They also carry Debezium's logical types.
 
 import { type DataSchema, isPlainObject } from '../../data/schema.ts';
 

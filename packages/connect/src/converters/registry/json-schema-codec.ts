@@ -45,7 +45,7 @@ export function jsonSchemaFormat(options: JsonSchemaOptions = {}): SchemaFormat 
         new JsonSchemaReader(references, nesting).schemaOf(document, document),
       );
       const validate = lazyValidator(registered);
-      // Other schemas describe times as text, if at all.
+      // Schemas that Connect did not generate describe times as text, if at all.
       const fromConnect = registered.text.includes('"connect.type"');
       return {
         read(bytes) {

@@ -1,8 +1,9 @@
-// Maps between JSON Schema and DataSchema, with the `connect.*` attributes of Confluent's JsonSchemaConverter.
+// Maps between JSON Schema and DataSchema, with the `connect.*` attributes of Confluent's
+// JsonSchemaConverter.
 //
 // A JSON Schema allows more than a DataSchema can describe: undeclared properties, numbers of any precision,
-// and alternatives. What has no single type becomes `json`, and widen() adapts the schema to each record.
-//
+// and alternatives. A value without a single type becomes `json`, and widen() adapts the schema to each
+// record.
 // Invariants: no property and no digit of a record is dropped.
 
 import { fromPayload, hasDefault } from '../../data/conform.ts';
@@ -54,7 +55,11 @@ export class JsonSchemaReader {
     this.#nesting = nesting;
   }
 
-  /** @param document the schema in which `#/...` references are resolved */
+  /**
+   * Converts a JSON Schema node.
+   *
+   * @param document the schema in which `#/...` references are resolved
+   */
   schemaOf(node: unknown, document: unknown, depth = 0): DataSchema {
     if (!isPlainObject(node) || depth >= MAX_DEPTH / 2) return ANY;
     if (typeof node.$ref === 'string') {
@@ -77,8 +82,8 @@ export class JsonSchemaReader {
   #typed(type: unknown, node: Node, below: (inner: unknown) => DataSchema): DataSchema {
     const { title, items, properties, additionalProperties, 'connect.type': connectType } = node;
     if (type === 'array') {
-      // Maps with other keys than strings are [key, value] pairs. Confluent's converter writes { key, value }
-      // objects instead, which are read as an array of structs.
+      // Maps with non-string keys are [key, value] pairs. Confluent's converter writes { key, value } objects
+      // instead, which are read as an array of structs.
       const entry = node[MAP_PAIRS] === true && isPlainObject(items) ? items.items : undefined;
       if (!Array.isArray(entry)) return { type: 'array', items: below(items) };
       this.#nesting.countFields(2);

@@ -29,7 +29,11 @@ interface FieldType {
   readonly parameters?: Readonly<Record<string, string | number | undefined>>;
 }
 
-/** @throws DataError if Protobuf cannot describe the schema */
+/**
+ * Returns the text of a .proto file for a struct schema.
+ *
+ * @throws DataError if Protobuf cannot describe the schema
+ */
 export function protoFor(schema: DataSchema): string {
   if (schema.type !== 'struct')
     throw new DataError(

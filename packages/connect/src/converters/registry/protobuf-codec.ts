@@ -158,7 +158,11 @@ class Decoder {
     this.#flattenUnions = flattenUnions;
   }
 
-  /** @param parts the occurrences of the message, which Protobuf merges */
+  /**
+   * Decodes a message.
+   *
+   * @param parts the occurrences of the message, which Protobuf merges
+   */
   message({ type, known }: ProtoMessage, parts: readonly Uint8Array[], depth: number): unknown {
     checkDepth(depth + 1);
     const { fields, byNumber } = layoutOf(type);
@@ -411,7 +415,7 @@ class Encoder {
 
 function adaptKnown(value: unknown, source: DataSchema | undefined, target: DataSchema): unknown {
   if (target.type === 'json') return toPayload(source, value, READABLE);
-  // A decimal without a declared scale takes a number as it is.
+  // A decimal without a declared scale accepts a number unchanged.
   if (target.type === 'struct' && (source?.type !== 'struct' || value === null)) return value;
   return adaptScalar(value, source, target);
 }

@@ -1,5 +1,7 @@
-// Parses a .proto file with its imports. Confluent's serializers do not register Protobuf's well-known types,
-// `google.type.*` or `confluent.*` as references, so their definitions are built in.
+// Parses and generates .proto files.
+//
+// Confluent's serializers do not register Protobuf's well-known types, `google.type.*` or `confluent.*` as
+// references, so their definitions are built in.
 
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -18,7 +20,7 @@ const enumOf = (name: string, values: string): string =>
     .split(' ')
     .map((value, number) => `${value} = ${number};`)
     .join(' ')} }`;
-/** Numbers the fields from 1. */
+/** Returns the text of a message whose fields are numbered from 1. */
 const messageOf = (name: string, fields: string, rest = ''): string =>
   `message ${name} { ${fields
     .split(', ')
@@ -83,7 +85,7 @@ function builtInText(path: string): string | undefined {
   return body === undefined ? undefined : `syntax = "proto3"; package google.type; ${body}`;
 }
 
-/** Returns the name of a field or an enum value as the schema has it. */
+/** Returns the unescaped name of a field or an enum value. */
 export function originalName(name: string): string {
   return name === ESCAPED_PROTO ? '__proto__' : name;
 }

@@ -1,11 +1,10 @@
-// Protobuf messages that stand for one value:
-//
+// Converts the Protobuf messages that represent a single value:
 //     google.protobuf.Timestamp                   RFC 3339 text with up to 9 fraction digits
 //     google.protobuf.Int32Value etc.             the optional scalar
 //     google.protobuf.Struct, Value, ListValue    json
 //     google.type.Date, TimeOfDay                 Date, and nanoseconds since midnight
-//     confluent.type.Decimal                      Decimal if the field declares a scale, else VariableScaleDecimal
-//
+//     confluent.type.Decimal                      Decimal if the field declares a scale, else
+//                                                 VariableScaleDecimal
 // Invariants: a message whose fields are out of range is a DataError; it is never normalized.
 
 import { DataError } from '../../data/data-error.ts';

@@ -1,4 +1,4 @@
-// The converters against a small server that speaks the schema registry's API as Confluent documents it.
+// Tests the converters against a small server that implements Confluent's documented Schema Registry API.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ExactNumber } from '../../data/exact-number.ts';
@@ -97,7 +97,8 @@ void test('messages of Protobuf are found by their numbers, in files that import
     message Outer { message Paid { Money sum = 1; oneof how { string card = 2; bool cash = 3; } Kind kind = 4; } enum Kind { NONE = 0; GIFT = 1; } }`;
   const references = [{ name: 'common.proto', subject: 'common.proto', version: 1 }];
   const id = registry.add('paid-value', 'PROTOBUF', text, references);
-  // [1, 0]: the first message in the second one; then { sum: { cents: 5 }, cash: true, kind: GIFT }.
+  // The indexes [1, 0] select the first message inside the second. The body is { sum: { cents: 5 }, cash:
+  // true, kind: GIFT }.
   const bytes = Buffer.from([0, 0, 0, 0, id, 4, 2, 0, 0x0a, 2, 0x08, 5, 0x18, 1, 0x20, 1]);
   const { value, schema } = await converter('protobuf', registry).read(bytes, 'paid');
   assert.deepEqual(value, { sum: { cents: 5 }, card: null, cash: true, kind: 'GIFT' });

@@ -16,7 +16,7 @@ export interface Codec {
 }
 
 export interface SchemaFormat {
-  /** Throws any error if the schema is invalid. */
+  /** Creates the codec for a registered schema. May throw any error if the schema is invalid. */
   codecOf(schema: Pick<RegisteredSchema, 'text' | 'references'>): Codec;
   /** Returns the text of the schema to register for a source's data. @throws DataError */
   schemaFor(schema: DataSchema): string;
@@ -33,7 +33,7 @@ export interface RegistryOptions {
   /** `use.schema.id`. */
   readonly schemaId: number | undefined;
   readonly strategy: 'topic' | 'record' | 'topic-record';
-  /** The maximum number of cached schemas, for reading and for writing each. */
+  /** The maximum number of cached schemas. Reading and writing each have a cache of this size. */
   readonly cacheSize: number;
 }
 
@@ -68,7 +68,7 @@ export class RegistryConverter implements Converter {
         `The record does not start with the magic byte 0 and a schema id. Check that "${this.#options.part}.converter" matches the producer's serializer.`,
       );
     const id = new DataView(bytes.buffer, bytes.byteOffset).getUint32(1);
-    // Ids are positive int32s. A registry responds to any other as it does to a wrong URL.
+    // Ids are positive int32s. For any other id, a registry returns the same error as for a wrong URL.
     if (id >= 2 ** 31) throw new DataError(`The record has the invalid schema id ${id}.`);
     const codec = this.#readers.get(id, async () => this.#codecOf(await this.#registry.schema(id)));
     const body = bytes.subarray(HEADER_BYTES);

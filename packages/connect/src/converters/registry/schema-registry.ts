@@ -1,10 +1,9 @@
 // A client for the REST API of Confluent's Schema Registry, which other registries also implement.
 //
-//     failure                                              error               effect
-//     no response, 408, 429, 5xx, a malformed response     ConverterWaits      retried, on the next URL
-//     401, 403, or an error that is not from a registry    ConnectorFailure    the task fails
-//     unknown id or subject, incompatible schema           DataError           the record is rejected
-//
+//     failure                                        error                      effect
+//     no response, 408, 429, 5xx, malformed body     RegistryUnavailableError   retried on the next URL
+//     401, 403, or an error not from a registry      ConnectorFailure           the task fails
+//     unknown id or subject, incompatible schema     DataError                  the record is rejected
 // Invariants: a record is never rejected because the registry is unavailable or misconfigured.
 
 import { ConnectorFailure } from '../../connector.ts';
@@ -20,7 +19,7 @@ export interface RegisteredSchema {
   readonly id: number;
   readonly type: RegistrySchemaType;
   readonly text: string;
-  /** The schemas that it refers to, directly or not. Each comes after its own references. */
+  /** The schemas that this one refers to, directly or indirectly. Each is listed after its own references. */
   readonly references: readonly { readonly name: string; readonly text: string }[];
 }
 
@@ -35,7 +34,7 @@ interface SchemaResponse {
 
 const MAX_REFERENCES = 1000;
 
-/** Every method throws the errors that the file header lists. */
+/** Methods throw RegistryUnavailableError, ConnectorFailure or DataError, as the file header describes. */
 export class SchemaRegistry {
   readonly #target: HttpTarget;
   readonly #urls: readonly string[];

@@ -60,7 +60,11 @@ export function adaptScalar(value: unknown, source: DataSchema | undefined, targ
   return conform(target, sameKind ? temporalCount(source, value, to.unit) : temporalText(source, value));
 }
 
-/** Returns the value as a struct. @throws DataError if it is none, or has a non-null field that `names` lacks */
+/**
+ * Returns the value as a struct.
+ *
+ * @throws DataError if it is not a struct, or has a non-null field that `names` lacks
+ */
 export function requireFields(
   value: unknown,
   names: { has(name: string): boolean },

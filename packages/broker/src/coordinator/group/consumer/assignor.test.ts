@@ -1,4 +1,5 @@
-// Both assignors: every partition of a topic that somebody subscribes to is read by one of its subscribers, and `uniform` moves no more than it must.
+// Both assignors give every partition of a subscribed topic to one subscriber. `uniform` also minimizes
+// movement.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';

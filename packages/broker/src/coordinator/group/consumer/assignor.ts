@@ -1,20 +1,22 @@
-// Who of a consumer group reads which partitions: the two ways that Kafka's coordinator has, `uniform` (the default) and `range`. Like Kafka 4.3's they do
-// not look at racks; that racks changed is a reason to assign anew, though (topic-hashes.ts).
+// The server-side partition assignors of consumer groups: `uniform` (the default) and `range`.
+//
+// As in Kafka 4.3, they are not rack-aware. A rack change still triggers a new assignment, because it changes
+// the topic hash.
 import { assignRanges } from './range-assignor.ts';
 import type { TargetPartitions } from './member-partitions.ts';
 import { assignUniformly } from './uniform-assignor.ts';
 
-/** A member, as an assignor sees it. */
+/** The assignor's view of a member. */
 export interface Subscriber {
   readonly memberId: string;
   readonly groupInstanceId: string | null;
-  /** Ids of topics that exist. */
+  /** IDs of the subscribed topics that exist. */
   readonly topicIds: ReadonlySet<string>;
-  /** What it had in the assignment before. */
+  /** The member's previous target assignment. */
   readonly current: TargetPartitions;
 }
 
-/** @returns what each is to read, by member id; of each topic all partitions, if anyone subscribes to it */
+/** Returns the target assignment by member ID. Every partition of every subscribed topic is assigned. */
 export type Assignor = (
   members: readonly Subscriber[],
   partitionsOf: (topicId: string) => number,

@@ -1,11 +1,14 @@
-// Members of a consumer group that speak the classic protocol: JoinGroup, SyncGroup, Heartbeat and LeaveGroup, answered out of the same group. Nobody leads and
-// nobody is waited for: whoever joins is given the next step towards the target at once, and is told by heartbeats to join again for the one after that.
+// Online migration between the classic and consumer protocols: upgrade, downgrade, and classic members of a
+// consumer group.
 //
-//   JoinGroup     the generation is the member's epoch; what it reads is in its subscription      -> its next step
-//   SyncGroup     what it is to read from now on
-//   Heartbeat     REBALANCE_IN_PROGRESS while there is a next step to be fetched
+// For a classic member, there is no leader and no join barrier. Each JoinGroup immediately performs one
+// reconciliation step, and Heartbeat signals when to rejoin for the next step.
 //
-// A member that does not join or sync in time is taken out, like one whose session has ended.
+//   JoinGroup     reports the owned partitions in the subscription; the generation is the member epoch
+//   SyncGroup     returns the member's current assignment
+//   Heartbeat     returns REBALANCE_IN_PROGRESS while another reconciliation step is due
+//
+// A member that does not join or sync in time is removed, as on session expiry.
 import { CONSUMER_PROTOCOL_TYPE } from '../consumer-subscription.ts';
 import type { JoinAnswer, SyncAnswer } from '../group-answer.ts';
 import type { JoinRequest } from '../join-group.ts';
@@ -20,10 +23,10 @@ import { byTopicId, readSubscription, writeAssignment } from './embedded-protoco
 import { hasPartition, eachPartition } from './member-partitions.ts';
 import { updateTarget } from './target-assignment.ts';
 
-/** From this version on a new dynamic member has to come again with the id it was given. */
+/** From this version on, a new dynamic member must retry with the member ID that it is given. */
 const MEMBER_ID_REQUIRED_VERSION = 4;
 
-/** @param topicsChanged since the group was last looked at */
+/** @param topicsChanged whether topic metadata may have changed since the group last checked it */
 export function classicJoin(
   transition: ConsumerTransition,
   request: JoinRequest,
@@ -72,7 +75,7 @@ export function classicJoin(
   };
 }
 
-/** Whether the member has a protocol in common with all others that speak the classic one. */
+/** Whether the joining member has a protocol in common with all other classic members. */
 function supports(transition: ConsumerTransition, { protocolType, protocols }: JoinRequest): boolean {
   if (protocolType !== CONSUMER_PROTOCOL_TYPE) return false;
   const others = [...transition.members()].flatMap(({ classic }) => (classic === undefined ? [] : [classic]));
@@ -100,7 +103,7 @@ interface Claim {
   readonly generationId: number;
 }
 
-/** The member, if it is one of the classic protocol and in its generation. */
+/** Returns the member if it uses the classic protocol and the generation matches, else an error. */
 function claimed(transition: ConsumerTransition, claim: Claim): ConsumerMember | ErrorName {
   const { memberId, groupInstanceId, generationId } = claim;
   const member =
@@ -122,7 +125,7 @@ export function classicSync(transition: ConsumerTransition, request: SyncRequest
   const differs = (name: string | null, actual: string | undefined) => name !== null && name !== actual;
   if (differs(protocolType, CONSUMER_PROTOCOL_TYPE) || differs(protocolName, protocol?.name))
     return { error: 'INCONSISTENT_GROUP_PROTOCOL' };
-  // One that is to let go has joined for that already: it is to do so first.
+  // An UNREVOKED member must receive its assignment and revoke partitions before it rejoins.
   if (transition.epochs.assignmentEpoch > memberEpoch && state !== 'UNREVOKED') {
     askToJoin(transition, member);
     return { error: 'REBALANCE_IN_PROGRESS' };
@@ -150,7 +153,7 @@ export function classicHeartbeat(transition: ConsumerTransition, request: Claim)
 function hasNextStep(transition: ConsumerTransition, member: ConsumerMember): boolean {
   if (member.memberEpoch < transition.epochs.assignmentEpoch || member.state === 'UNREVOKED') return true;
   if (member.state === 'STABLE') return false;
-  // What it waits for has been let go.
+  // The member can proceed once all of its target partitions have been released.
   return [...eachPartition(transition.target(member.memberId))].every(
     ([topicId, partition]) =>
       hasPartition(member.assigned, topicId, partition) ||

@@ -1,4 +1,5 @@
-// What members of consumer groups are told. A refusal has a text, since these APIs have a field for it.
+// The result types of consumer, share and streams group heartbeats. These APIs return a message with each
+// error.
 import type { ErrorName } from '@moldau/protocol/generated/errors.ts';
 import type { OwnedPartitions } from './member-partitions.ts';
 
@@ -13,7 +14,7 @@ export type HeartbeatAnswer =
       readonly memberId: string;
       readonly memberEpoch: number;
       readonly heartbeatIntervalMs: number;
-      /** What to read from now on; undefined: as before. */
+      /** The member's new assignment, or undefined if it is unchanged. */
       readonly assigned: OwnedPartitions | undefined;
     };
 

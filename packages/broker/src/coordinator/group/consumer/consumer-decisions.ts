@@ -1,5 +1,5 @@
-// Requests and timers of consumer groups as decisions on the state of their shard: finds the group, and whether there may be one; the steps of the protocol
-// are in consumer-heartbeat.ts and consumer-leave.ts.
+// Turns consumer group requests into decisions on the shard's state. Finds or creates the group, runs the
+// protocol step and checks the memory limits.
 import type { DecisionContext } from '../../coordinator-shard.ts';
 import { groupTombstone } from '../group-records.ts';
 import type { JoinAnswer } from '../group-answer.ts';
@@ -37,8 +37,9 @@ export function decideConsumerHeartbeat(
 }
 
 /**
- * A session that ends before the next heartbeat is that of a member that has fallen silent: the others come right behind its end, each at a moment of its own, and take over
- * at once.
+ * Returns the heartbeat interval. A session that expires before the next heartbeat belongs to an unresponsive
+ * member. The interval is then shortened, with jitter, so that the other members receive its partitions right
+ * after it expires.
  */
 function untilNextBeat(
   { consumers }: GroupState,
@@ -71,7 +72,7 @@ export function decideConsumerLeave(
   return decided(found);
 }
 
-/** JoinGroup of a consumer that speaks the classic protocol, to a group that has members. */
+/** Handles a classic JoinGroup for a non-empty consumer group. */
 export function decideClassicJoin(
   state: GroupState,
   context: DecisionContext,
@@ -115,7 +116,7 @@ export function decideClassicHeartbeat(
   return decided(transition);
 }
 
-/** LeaveGroup: of a member itself, or of whomever an administrator removes; members of the new protocol too. */
+/** Handles LeaveGroup, from the member or from an administrator. It can remove members of either protocol. */
 export function decideClassicLeave(
   state: GroupState,
   context: DecisionContext,
@@ -138,7 +139,7 @@ export function decideClassicLeave(
   return decideWithout(transition, gone, answers);
 }
 
-/** The group as it is, or as a new one; or why there is none. */
+/** Starts a transition on the existing group or on a new one. Returns an error if neither is possible. */
 function transitionFor(
   state: GroupState,
   context: DecisionContext,
@@ -162,7 +163,7 @@ function transitionFor(
     return refused('GROUP_MAX_SIZE_REACHED', 'The coordinator has no room for another group.');
   }
   if (classic.members.size > 0) return upgrade(transition, classic) ?? transition;
-  // Its committed offsets stay.
+  // Replace the empty classic group. Its committed offsets are retained.
   transition.records.push(groupTombstone(groupId));
   return transition;
 }

@@ -1,8 +1,8 @@
-// A consumer group without members is deleted: by an administrator, with its last offset, or because it goes on as a classic one. All of its records go.
 import type { CoordinatorRecord } from '../../coordinator-log.ts';
 import type { ConsumerGroup } from './consumer-group.ts';
 import { groupTombstoneOf, memberTombstoneOf, patternTombstone } from './consumer-records.ts';
 
+/** Returns the tombstones for all records of a consumer group. */
 export function consumerGroupTombstones({ groupId, members, patterns }: ConsumerGroup): CoordinatorRecord[] {
   const ofMembers = (kind: 'assignment' | 'target' | 'identity'): CoordinatorRecord[] =>
     [...members.keys()].map((memberId) => memberTombstoneOf(kind, groupId, memberId));

@@ -1,17 +1,20 @@
-// A consumer group of the new protocol (KIP-848): the coordinator itself decides who reads what, and tells each member with its heartbeats.
+// The state of a consumer group (KIP-848). The coordinator computes the assignment and delivers it in
+// heartbeat responses.
 //
-//   a member joins, leaves, subscribes otherwise; topics change    -> group epoch + 1
-//   the coordinator assigns all partitions anew (the target)       -> assignment epoch = group epoch
-//   each member moves towards its part of the target, by itself    -> member epoch = assignment epoch, once it has let go of what is not its own any more
+//   membership, a subscription or topic metadata changes   -> group epoch + 1
+//   the coordinator computes a new target assignment       -> assignment epoch = group epoch
+//   a member has revoked what its target excludes          -> member epoch = assignment epoch
 //
-//      EMPTY             no members
-//      ASSIGNING         the target is older than the group epoch
-//      RECONCILING       some member is not where the target wants it
-//      STABLE            all are
+//   Empty         no members
+//   Assigning     the target assignment is older than the group epoch
+//   Reconciling   some member has not reached its target
+//   Stable        all members have reached their targets
 //
-// Each of these is a record, so that a change costs what it changes and not the size of the group; hence the maps over the UndoLog.
+// Each piece of state has its own record and UndoMap entry, so the cost of a change is independent of the
+// group size.
 //
-// Must stay true: a partition has one owner at most: who has it assigned, or has been told to give it up and has not said that it did.
+// Invariant: a partition has at most one owner. A member owns its assigned partitions and those whose
+// revocation it has not yet acknowledged.
 import { UndoMap, type UndoLog } from '../../undo-log.ts';
 import { AWAY_EPOCH, isReconciledTo, type ConsumerMember } from './consumer-member.ts';
 import { consumerMemberBytes, partitionBytes, patternBytes } from './consumer-memory.ts';
@@ -22,22 +25,22 @@ import {
   type TargetPartitions,
 } from './member-partitions.ts';
 
-/** What the group's own records say. */
+/** The fields of the group-level records. */
 export interface GroupEpochs {
   readonly groupEpoch: number;
-  /** Of all topics subscribed to, as they were at that epoch (topic-hashes.ts). */
+  /** Hash of the subscribed topics' metadata, as of `groupEpoch`. */
   readonly metadataHash: bigint;
   readonly assignmentEpoch: number;
-  /** When the target was decided on, milliseconds since 1970; 0 for never. */
+  /** When the target assignment was computed, in milliseconds since the Unix epoch. 0 if never. */
   readonly assignedAtMs: number;
-  /** Kafka before 4.1 has left a record of the topics here, which is to be deleted. */
+  /** True if the log has a partition metadata record written by Kafka before 4.1, which must be deleted. */
   readonly hasTopicsRecord: boolean;
 }
 
 /** The topics that a regular expression matched. */
 export interface ResolvedPattern {
   readonly topics: readonly string[];
-  /** Version of the metadata that it was matched with. */
+  /** The metadata version that it was matched against. */
   readonly version: number;
   readonly resolvedAtMs: number;
 }
@@ -59,12 +62,14 @@ export class ConsumerGroup {
   /** By regular expression. */
   readonly patterns: UndoMap<string, ResolvedPattern>;
   readonly #epochs: UndoMap<'epochs', GroupEpochs>;
-  /** Which member owns a partition: by topic id, then partition. */
+  /** The owning member's ID, by topic ID and partition. */
   readonly #owners = new Map<string, Map<number, string>>();
   /** Member ids by instance id. */
   readonly #instances = new Map<string, string>();
 
-  /** @param grown told of every change of its members and of what they take in memory, for sums over all groups */
+  /**
+   * @param onResize called with every change in member count and memory, to maintain totals over all groups
+   */
   constructor(groupId: string, undo: UndoLog, grown?: (members: number, bytes: number) => void) {
     this.groupId = groupId;
     this.members = new UndoMap(undo, (before, after) => {
@@ -98,12 +103,12 @@ export class ConsumerGroup {
     return 'Stable';
   }
 
-  /** Whose partition it is. */
+  /** Returns the ID of the member that owns the partition, if any. */
   ownerOf(topicId: string, partition: number): string | undefined {
     return this.#owners.get(topicId)?.get(partition);
   }
 
-  /** The static member of the instance id. */
+  /** Returns the static member with this instance ID. */
   ofInstance(groupInstanceId: string): ConsumerMember | undefined {
     const memberId = this.#instances.get(groupInstanceId);
     return memberId === undefined ? undefined : this.members.get(memberId);
@@ -142,7 +147,8 @@ export class ConsumerGroup {
   #release(memberId: string, partitions: OwnedPartitions): void {
     for (const [topicId, partition] of eachPartition(partitions)) {
       const owners = this.#owners.get(topicId);
-      // Somebody else has it already, when records come in another order than the changes that they tell of.
+      // Another member may already own it, if records are replayed in a different order than the changes
+      // occurred.
       if (owners?.get(partition) !== memberId) continue;
       owners.delete(partition);
       if (owners.size === 0) this.#owners.delete(topicId);
@@ -150,5 +156,5 @@ export class ConsumerGroup {
   }
 }
 
-/** Whether the member is a static one that has said that it will be back. */
+/** Whether the member is a static member that has left temporarily. */
 export const isAway = (member: ConsumerMember): boolean => member.memberEpoch === AWAY_EPOCH;

@@ -1,4 +1,4 @@
-// All consumer groups of one partition of `__consumer_offsets`: what their records say, and what their members take in memory.
+// Holds all consumer groups of one `__consumer_offsets` partition, with their timers and memory usage.
 import { UndoLog, UndoMap } from '../../undo-log.ts';
 import { ConsumerGroup } from './consumer-group.ts';
 import { newConsumerMember } from './consumer-member.ts';
@@ -7,15 +7,15 @@ import type { ConsumerGroupSettings } from './consumer-settings.ts';
 import { NO_PARTITIONS } from './member-partitions.ts';
 import { MemberTimers, type TimerStart } from './member-timers.ts';
 
-/** What changes of a consumer group without a record. */
+/** An in-memory change to a consumer group that has no record. */
 export interface ConsumerChange {
   readonly kind: 'consumer';
   readonly groupId: string;
   readonly timers: readonly TimerStart[];
   readonly nowMs: number;
-  /** What was due by `nowMs` has been dealt with. */
+  /** True if all deadlines up to `nowMs` have been handled. */
   readonly settled?: boolean;
-  /** The topics have been looked at as they are in this version (TopicCatalog), in this group epoch. */
+  /** The TopicCatalog version that the group has checked, and the group epoch at that time. */
   readonly seen?: { readonly version: object; readonly groupEpoch: number };
 }
 
@@ -43,12 +43,12 @@ export class ConsumerGroups {
     return this.#memberCount;
   }
 
-  /** What members take in memory, as an estimate. */
+  /** Estimated memory used by all members. */
   get memberBytes(): number {
     return this.#memberBytes;
   }
 
-  /** Of the names of the groups. */
+  /** Total length of the group IDs. */
   get idBytes(): number {
     return this.#idBytes;
   }
@@ -61,7 +61,7 @@ export class ConsumerGroups {
     return this.#groups.values();
   }
 
-  /** What a record says is so from now on. Returns whether it made the group. */
+  /** Applies a record. Returns true if it created the group. */
   apply(record: ConsumerRecord): boolean {
     const { groupId } = record;
     let group = this.#groups.get(groupId);
@@ -70,7 +70,7 @@ export class ConsumerGroups {
       else applyTo(group, record);
       return false;
     }
-    // What is left to be deleted of a group that is gone.
+    // Ignore remaining tombstones of a deleted group.
     if (record.value === undefined) return false;
     group = new ConsumerGroup(groupId, this.#undo, (members, bytes) => {
       this.#memberCount += members;
@@ -92,14 +92,17 @@ export class ConsumerGroups {
     if (seen !== undefined) this.#seen.set(groupId, seen);
   }
 
-  /** Whether the group has taken note of the topics as they are in this version; not if the records in which it did were discarded. */
+  /**
+   * Whether the group has checked this version of the topic metadata. False if the resulting records were
+   * rolled back.
+   */
   hasSeen(groupId: string, version: object): boolean {
     const seen = this.#seen.get(groupId);
     const groupEpoch = this.#groups.get(groupId)?.epochs.groupEpoch ?? 0;
     return seen?.version === version && seen.groupEpoch <= groupEpoch;
   }
 
-  /** Timers for all members that have none and need one: after a start, and after a roll back brought members back. */
+  /** Starts the timers of members that have none, after loading or after a rollback restored them. */
   restoreTimers(nowMs: number, settings: ConsumerGroupSettings): void {
     for (const { groupId, members } of this.#groups.values()) {
       const { sessionTimeoutMs } = settings.of(groupId);
@@ -172,10 +175,10 @@ function applyAssignment(
   if (value !== undefined)
     group.members.set(memberId, { ...(member ?? newConsumerMember(memberId)), ...value });
   else if (member !== undefined) {
-    // The record of who it was is deleted next.
+    // The tombstone for the member's metadata record follows.
     group.members.set(memberId, { ...member, assigned: NO_PARTITIONS, revoking: NO_PARTITIONS });
   }
 }
 
-/** A group that there is not: what requests of a first member are decided on. */
+/** Creates a temporary empty group on which to decide the first member's join. */
 export const noGroup = (groupId: string): ConsumerGroup => new ConsumerGroup(groupId, new UndoLog());

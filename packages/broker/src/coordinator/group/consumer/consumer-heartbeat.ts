@@ -1,10 +1,11 @@
-// ConsumerGroupHeartbeat: the one request of members. With it they join (epoch 0), live, subscribe otherwise, say what they read, and leave (-1; -2 for a
-// static member that will be back).
+// Implements ConsumerGroupHeartbeat. Members use it to join (epoch 0), stay alive, change their subscription,
+// report their partitions and leave (epoch -1, or -2 for a static member that will return).
 //
-//   who is it       a member in its epoch, or a new one
-//   what is new     its subscription, the topics                      -> a new group epoch
-//   the target      is older than the group epoch                     -> all partitions are assigned anew (target-assignment.ts)
-//   the member      is not where the target wants it                  -> its next step (reconcile.ts)
+// Each heartbeat runs these steps:
+// - Find or create the member and validate its epoch.
+// - Bump the group epoch if the subscription or the topic metadata has changed.
+// - Compute a new target assignment if the current one is older than the group epoch.
+// - Reconcile the member's assignment one step towards its target.
 import { fencedEpoch, unknownMember } from '../member-refusals.ts';
 import { isRefusal, refused, type HeartbeatAnswer, type Refusal } from './consumer-answer.ts';
 import type { ResolvedPattern } from './consumer-group.ts';
@@ -23,10 +24,10 @@ import { reconcile } from './reconcile.ts';
 import { metadataHash, subscribedTopicIds } from './subscriptions.ts';
 import { updateTarget } from './target-assignment.ts';
 
-/** How many times sooner a member beats while there is a next step for it. */
+/** The heartbeat interval is divided by this factor while the member is reconciling. */
 export const HURRY = 10;
 
-/** A request that is not about leaving. Undefined: nothing new. */
+/** A heartbeat that is not a leave. An undefined field is unchanged. */
 export interface ConsumerHeartbeat {
   readonly memberId: string;
   readonly memberEpoch: number;
@@ -35,17 +36,17 @@ export interface ConsumerHeartbeat {
   readonly clientId: string;
   readonly clientHost: string;
   readonly rebalanceTimeoutMs: number | undefined;
-  /** Each once, in alphabetical order. */
+  /** Sorted and without duplicates. */
   readonly subscribedTopics: readonly string[] | undefined;
   readonly subscribedPattern: string | undefined;
   readonly serverAssignor: string | undefined;
-  /** What the member reads. */
+  /** The partitions that the member reports as owned. */
   readonly reported: TargetPartitions | undefined;
-  /** Regular expressions of the group that were matched for this request. */
+  /** The group's regular expressions that were resolved for this request. */
   readonly matched: ReadonlyMap<string, ResolvedPattern>;
 }
 
-/** @param topicsChanged since the group was last looked at */
+/** @param topicsChanged whether topic metadata may have changed since the group last checked it */
 export function heartbeat(
   transition: ConsumerTransition,
   request: ConsumerHeartbeat,
@@ -104,7 +105,7 @@ function awaitsClassicMember(transition: ConsumerTransition, { memberId, state }
   return false;
 }
 
-/** A member that says all of itself has joined, or has lost an answer, and is told all. */
+/** A member sends all fields when it joins or has lost a response. It then gets its full assignment. */
 const isFull = (request: ConsumerHeartbeat): boolean =>
   request.memberEpoch === 0 ||
   (request.rebalanceTimeoutMs !== undefined &&
@@ -141,7 +142,7 @@ function staticMember(
   return isRefusal(found) ? found : (invalidEpoch(found, request) ?? found);
 }
 
-/** The static member, if it is the one who asks. */
+/** Returns the instance ID's holder if it has this member ID, else an error. */
 export function holderOf(
   holder: ConsumerMember | undefined,
   groupInstanceId: string,
@@ -155,7 +156,7 @@ export function holderOf(
   );
 }
 
-/** The static member is back under a new id, in its old place. */
+/** Moves a static member's state to its new member ID. */
 export function replaceMember(
   transition: ConsumerTransition,
   holder: ConsumerMember,
@@ -172,9 +173,9 @@ export function replaceMember(
 
 function invalidEpoch(member: ConsumerMember, request: ConsumerHeartbeat): Refusal | undefined {
   const { memberEpoch: claimed, reported } = request;
-  // Whoever was fenced begins anew, and keeps its id.
+  // A fenced member rejoins with epoch 0 and keeps its ID.
   if (claimed === 0 || claimed === member.memberEpoch) return undefined;
-  // The answer with the new epoch got lost.
+  // Accept the previous epoch, because the response with the new one may have been lost.
   if (
     claimed === member.previousMemberEpoch &&
     claimed < member.memberEpoch &&
@@ -190,7 +191,9 @@ const readsOnlyIts = (member: ConsumerMember, reported: TargetPartitions | undef
     hasPartition(member.assigned, topicId, partition),
   );
 
-/** Stores what is new of the member and of the topics. Returns whether the member subscribes to something else now. */
+/**
+ * Stores the member's metadata and bumps the group epoch if needed. Returns true if a subscription changed.
+ */
 export function subscribe(
   transition: ConsumerTransition,
   before: ConsumerMember,
@@ -214,7 +217,7 @@ export function subscribe(
   return changed || matchesChanged;
 }
 
-/** The member's next step towards the target. */
+/** Reconciles the member one step towards its target assignment. */
 export function moveToTarget(
   transition: ConsumerTransition,
   member: ConsumerMember,

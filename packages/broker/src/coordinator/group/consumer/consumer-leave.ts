@@ -1,5 +1,5 @@
-// Members of a consumer group go: of their own accord, or because nothing was heard of them. What they read is free at once, and is assigned to others
-// with the next heartbeat of any of them.
+// Members leave a consumer group voluntarily or on a timeout. Their partitions are released immediately and
+// reassigned on the group's next heartbeat.
 import { unknownMember } from '../member-refusals.ts';
 import type { Refusal } from './consumer-answer.ts';
 import { AWAY_EPOCH, patternOf, type ConsumerMember } from './consumer-member.ts';
@@ -11,12 +11,12 @@ import { metadataHash } from './subscriptions.ts';
 
 export interface ConsumerLeave {
   readonly memberId: string;
-  /** -1, or -2 for a static member that will be back. */
+  /** -1, or -2 for a static member that will return. */
   readonly memberEpoch: number;
   readonly groupInstanceId: string | undefined;
 }
 
-/** Who leaves; or why nobody does. */
+/** Returns the member that is leaving, or an error. */
 export function leavingMember(
   transition: ConsumerTransition,
   { memberId, groupInstanceId }: ConsumerLeave,
@@ -26,7 +26,7 @@ export function leavingMember(
   return transition.member(memberId) ?? unknownMember(transition.groupId, memberId);
 }
 
-/** The static member keeps its place until its session ends. */
+/** Handles a static member's temporary leave. It keeps its assignment until its session expires. */
 export function goAway(transition: ConsumerTransition, member: ConsumerMember): void {
   transition.storeAssignment({
     ...member,
@@ -36,7 +36,7 @@ export function goAway(transition: ConsumerTransition, member: ConsumerMember): 
   });
 }
 
-/** Whoever takes the place over may commit for them in whichever epoch it has. */
+/** Resets the assignment epochs to 0, so that the returning member can commit offsets with any epoch. */
 export const sinceEpochZero = (owned: OwnedPartitions): OwnedPartitions =>
   new Map(
     [...owned].map(([topicId, partitions]) => [
@@ -45,7 +45,7 @@ export const sinceEpochZero = (owned: OwnedPartitions): OwnedPartitions =>
     ]),
   );
 
-/** Takes members out: a new group epoch for all of them together. */
+/** Removes the members with a single group epoch bump. */
 export function fenceMembers(transition: ConsumerTransition, memberIds: ReadonlySet<string>): void {
   const gone = [...memberIds]
     .map((memberId) => transition.member(memberId))

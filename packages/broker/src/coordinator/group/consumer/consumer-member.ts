@@ -1,37 +1,39 @@
-// A member of a consumer group (KIP-848), as an immutable value. Two records hold it: who it is and what it subscribes to, and what it has been told to read.
+// The immutable state of a consumer group member (KIP-848). It is stored in two records: member metadata and
+// current assignment.
 //
-//                      +------ the target has changed: partitions to give up --------+
-//                      |                                                             v
-//   joins --------> STABLE <---- all that it is to have was free ---- UNREVOKED (keeps its epoch until it says that it let go)
-//                      ^                                                |
-//                      |                                                | others have not let go yet
-//                      +------ they did ------- UNRELEASED <------------+
+//                  +------ the new target excludes assigned partitions ------+
+//                  |                                                         v
+//   joins -----> STABLE <---- revoked; all new partitions are free ------ UNREVOKED
+//                  ^                                                         |
+//                  |                                                         | revoked; other members
+//                  +------ released ------- UNRELEASED <---------------------+ still own new partitions
 //
-// A member that speaks the classic protocol (JoinGroup, ...) has a `classic` side; otherwise it is one like the others.
+// An UNREVOKED member keeps its epoch until it acknowledges the revocation. A member that uses the classic
+// protocol differs only in having `classic` metadata.
 import type { MemberProtocol } from '../classic-member.ts';
 import { sameProtocols } from '../classic-group.ts';
 import { NO_PARTITIONS, sameOwned, type OwnedPartitions } from './member-partitions.ts';
 
 export type ReconcileState = 'STABLE' | 'UNREVOKED' | 'UNRELEASED';
 
-/** A static member that will come back, and keeps its partitions meanwhile. */
+/** Sent by a static member that leaves temporarily and keeps its partitions. */
 export const AWAY_EPOCH = -2;
 export const LEAVE_EPOCH = -1;
 
-/** What is only known of members that speak the classic protocol. */
+/** Additional metadata of a member that uses the classic protocol. */
 export interface ClassicSide {
   readonly sessionTimeoutMs: number;
   readonly protocols: readonly MemberProtocol[];
 }
 
-/** How far a member has come towards its target; members of streams groups have it too. */
+/** A member's current assignment and reconciliation state. Also used by streams groups. */
 export interface MemberProgress {
   readonly memberEpoch: number;
-  /** The epoch before, which the member may still believe to have when an answer got lost. */
+  /** The member may still send this epoch if a response was lost. */
   readonly previousMemberEpoch: number;
   readonly state: ReconcileState;
   readonly assigned: OwnedPartitions;
-  /** What it has been told to give up, and still owns. */
+  /** Partitions pending revocation, which the member still owns. */
   readonly revoking: OwnedPartitions;
 }
 
@@ -41,9 +43,9 @@ export interface ConsumerMember extends MemberProgress {
   readonly rackId: string | null;
   readonly clientId: string;
   readonly clientHost: string;
-  /** Each once, in alphabetical order. */
+  /** Sorted and without duplicates. */
   readonly subscribedTopics: readonly string[];
-  /** A regular expression; '' or null for none. */
+  /** A regular expression. Empty or null if there is none. */
   readonly subscribedPattern: string | null;
   readonly rebalanceTimeoutMs: number;
   readonly serverAssignor: string | null;
@@ -78,7 +80,7 @@ export const isReconciledTo = (member: MemberProgress, assignmentEpoch: number):
 export const sameTopics = (left: readonly string[], right: readonly string[]): boolean =>
   left === right || (left.length === right.length && left.every((topic, at) => topic === right[at]));
 
-/** Whether its record of who it is would say the same. */
+/** Whether both members would produce the same member metadata record. */
 export const sameIdentity = (left: ConsumerMember, right: ConsumerMember): boolean =>
   left.groupInstanceId === right.groupInstanceId &&
   left.rackId === right.rackId &&
@@ -95,7 +97,7 @@ function sameClassicSide(left: ClassicSide | undefined, right: ClassicSide | und
   return left.sessionTimeoutMs === right.sessionTimeoutMs && sameProtocols(left.protocols, right.protocols);
 }
 
-/** Whether its record of what it is to read would say the same. */
+/** Whether both members would produce the same current assignment record. */
 export const sameAssignment = (left: MemberProgress, right: MemberProgress): boolean =>
   left.memberEpoch === right.memberEpoch &&
   left.previousMemberEpoch === right.previousMemberEpoch &&

@@ -1,16 +1,16 @@
-// What the parts of a consumer group take in memory, as estimates (../member-memory.ts).
+// Memory estimates for consumer group members, assignments and regular expressions.
 import { protocolBytes, textBytes } from '../member-memory.ts';
 import type { ConsumerMember } from './consumer-member.ts';
 import { countPartitions, type OwnedPartitions, type TargetPartitions } from './member-partitions.ts';
 
 const MEMBER_BYTES = 2000;
-/** In a table of what the member owns, and one of who owns it. */
+/** An owned partition is in two maps: the member's assignment and the group's owner index. */
 const OWNED_TABLES = 2;
 const PARTITION_BYTES = 50;
-/** Each has a table of its partitions. */
+/** Estimated size of one topic's partition map. */
 const TOPIC_BYTES = 250;
 
-/** Of groups of the other newer kinds too. */
+/** Estimates the memory used by an assignment. Also used for share and streams groups. */
 export const partitionBytes = (partitions: TargetPartitions | OwnedPartitions | undefined): number =>
   partitions === undefined
     ? 0
@@ -22,6 +22,6 @@ export function consumerMemberBytes(member: ConsumerMember | undefined): number 
   return MEMBER_BYTES + textBytes(member) + protocolBytes(member.classic?.protocols ?? []) + owned;
 }
 
-/** The topics that a regular expression has matched. */
+/** Estimates the memory used by a resolved regular expression. */
 export const patternBytes = (resolved: { readonly topics: readonly string[] } | undefined): number =>
   resolved === undefined ? 0 : textBytes(resolved);

@@ -1,5 +1,5 @@
-// Whatever the members of a consumer group do, whatever becomes of its records and however often the coordinator starts again: at no time do two members that the
-// coordinator knows read the same partition, and once they are left alone all partitions are read.
+// Property test for consumer groups. For any sequence of heartbeats, lost responses and restarts, no two
+// current members consume the same partition. Once the group converges, every partition is consumed.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -14,7 +14,7 @@ const SESSION_MS = 10_000;
 const MEMBERS = ['a', 'b', 'c', 'd'];
 const SUBSCRIPTIONS = [['orders'], ['payments'], ['orders', 'payments']];
 
-/** A consumer: it reads what it reads until it has dealt with what it was told. */
+/** A model consumer. It keeps consuming its partitions until it applies the assignment that it received. */
 class Consumer {
   readonly name: string;
   epoch = 0;
@@ -28,7 +28,7 @@ class Consumer {
     this.name = name;
   }
 
-  /** Is told that it is no member, or leaves. */
+  /** Resets the consumer after it leaves or is removed. */
   stop(): void {
     this.epoch = 0;
     this.reads = new Set();
@@ -72,7 +72,7 @@ class Group {
     consumer.lostResponse = false;
     const client = { ...this.world.client(1), mayDescribe: () => true, pause: () => undefined };
     const answer = this.world.coordinator.consumerGroupHeartbeat(request, client);
-    // Regular expressions come first.
+    // Let the regular expressions resolve before flushing.
     await this.world.settle();
     const response = await this.world.durably(answer);
     if (response.errorCode !== ErrorCode.NONE || response.memberEpoch < 0) {
@@ -88,7 +88,9 @@ class Group {
     );
   }
 
-  /** Members that the coordinator does not know any more are to be told that first: their commits count no longer. */
+  /**
+   * Returns the consumers that are still members. Removed ones are fenced, so their commits have no effect.
+   */
   async known(): Promise<Consumer[]> {
     const request = { groupIds: ['g'], includeAuthorizedOperations: false };
     const { groups } = await this.world.durably(
@@ -165,7 +167,7 @@ async function act(
       if (consumer.epoch > 0) await group.beat(consumer, { memberEpoch: -1 });
       return;
     case 'lose': {
-      // The answer does not arrive.
+      // Simulate a lost response.
       const { epoch, told } = consumer;
       if (epoch === 0) return;
       await group.beat(consumer);
@@ -195,7 +197,7 @@ test('no partition has two readers, and in the end each has one', async () => {
   );
 });
 
-/** Everyone beats and does as told: the group comes to rest, and all that is subscribed to is read. */
+/** Runs heartbeats until the group converges, then checks that every subscribed partition is consumed. */
 async function settles(group: Group): Promise<void> {
   const consumers = [...group.consumers.values()].filter(({ subscription }) => subscription.length > 0);
   for (let round = 0; round < 8; round++) {

@@ -1,13 +1,14 @@
-// The records of consumer groups in `__consumer_offsets`, in Kafka's own layouts.
+// Encodes and decodes the consumer group records of `__consumer_offsets`. They use Kafka's formats, version
+// 0.
 //
-//   key    type int16 | group | ...               value   version int16 | ...                        written as v0
-//   3      group                                  ConsumerGroupMetadataValue                         the group epoch
-//   4      group                                  ConsumerGroupPartitionMetadataValue                no longer written, deleted where it is found
-//   5      group, member                          ConsumerGroupMemberMetadataValue                   who it is
-//   6      group                                  ConsumerGroupTargetAssignmentMetadataValue         the assignment epoch
-//   7      group, member                          ConsumerGroupTargetAssignmentMemberValue           what it is to read
-//   8      group, member                          ConsumerGroupCurrentMemberAssignmentValue          what it has been told to read
-//   16     group, regular expression              ConsumerGroupRegularExpressionValue                the topics that match
+//   type   key fields      value                                         contents
+//   3      group           ConsumerGroupMetadataValue                    group epoch
+//   4      group           ConsumerGroupPartitionMetadataValue           obsolete; deleted when found
+//   5      group, member   ConsumerGroupMemberMetadataValue              member metadata
+//   6      group           ConsumerGroupTargetAssignmentMetadataValue    assignment epoch
+//   7      group, member   ConsumerGroupTargetAssignmentMemberValue      target assignment
+//   8      group, member   ConsumerGroupCurrentMemberAssignmentValue     current assignment
+//   16     group, regex    ConsumerGroupRegularExpressionValue           matching topics
 import type { Codec } from '@moldau/protocol/codec.ts';
 import {
   consumerGroupCurrentMemberAssignmentKey,
@@ -65,7 +66,7 @@ type Assignment = Pick<
   'memberEpoch' | 'previousMemberEpoch' | 'state' | 'assigned' | 'revoking'
 >;
 
-/** What a record says; undefined: it is gone. */
+/** A decoded record. `value` is undefined for a tombstone. */
 export type ConsumerRecord =
   | {
       readonly kind: 'epoch';
@@ -239,8 +240,8 @@ export const patternRecord = (
 });
 
 /**
- * Reads a record; undefined when it is of another kind of group.
- * @throws DecodeError when the bytes are not what their type and version say
+ * Decodes a record. Returns undefined if it belongs to another group type.
+ * @throws DecodeError if the record is malformed
  */
 export function readConsumerRecord({ key: bytes, value }: CoordinatorRecord): ConsumerRecord | undefined {
   const key = new Reader(bytes);
@@ -289,7 +290,7 @@ export function readConsumerRecord({ key: bytes, value }: CoordinatorRecord): Co
               ? undefined
               : {
                   sessionTimeoutMs: message.classicMemberMetadata.sessionTimeoutMs,
-                  // The record's bytes may be used again.
+                  // Copy the bytes, because the record's buffer may be reused.
                   protocols: message.classicMemberMetadata.supportedProtocols.map(({ name, metadata }) => ({
                     name,
                     metadata: new Uint8Array(metadata),
@@ -335,7 +336,7 @@ export function readConsumerRecord({ key: bytes, value }: CoordinatorRecord): Co
   }
 }
 
-/** Records from before partitions had epochs of their own: the member's. */
+/** Older records have no per-partition assignment epochs. They default to the member epoch. */
 const readOwned = (topics: readonly TopicPartitions[], memberEpoch: number): OwnedPartitions =>
   new Map(
     topics.map(({ topicId, partitions, assignmentEpochs }) => [

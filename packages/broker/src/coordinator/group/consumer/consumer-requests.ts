@@ -1,4 +1,5 @@
-// The requests about consumer groups, from the wire to a decision and back: ConsumerGroupHeartbeat, ConsumerGroupDescribe.
+// Handles ConsumerGroupHeartbeat and ConsumerGroupDescribe. Validates requests and converts between wire and
+// internal types.
 import {
   newConsumerGroupDescribeResponse,
   newDescribedGroup,
@@ -36,10 +37,10 @@ import { mergeOwned } from './member-partitions.ts';
 import type { PatternClient, PatternMatcher } from './pattern-matcher.ts';
 import { preferredAssignor } from './target-assignment.ts';
 
-/** From this version on members choose their ids. */
+/** From this version on, clients generate their own member IDs. */
 const OWN_MEMBER_ID_VERSION = 1;
 
-/** Who sent a request of a consumer group. */
+/** The client that sent a consumer group request. */
 export interface ConsumerClient extends ClientContext, PatternClient {}
 
 export async function handleConsumerGroupHeartbeat(
@@ -103,7 +104,7 @@ const requestOf = (
         ),
 });
 
-/** What no group could make sense of. */
+/** Validates the fields that do not depend on the group's state. */
 function problemOf(
   message: ConsumerGroupHeartbeatRequest,
   apiVersion: number,
@@ -207,13 +208,13 @@ const describeMember = (
     clientHost: member.clientHost,
     subscribedTopicNames: [...member.subscribedTopics],
     subscribedTopicRegex: member.subscribedPattern,
-    // What it is to give up is still its own.
+    // Partitions pending revocation still belong to the member.
     assignment: { topicPartitions: namedPartitions(topics, mergeOwned(member.assigned, member.revoking)) },
     targetAssignment: { topicPartitions: namedPartitions(topics, target) },
     memberType: member.classic === undefined ? 1 : 0,
   });
 
-/** Topics that are gone are left out. */
+/** Omits deleted topics. */
 function namedPartitions(
   topics: TopicCatalog,
   partitions: ReadonlyMap<string, { keys(): Iterable<number> }>,

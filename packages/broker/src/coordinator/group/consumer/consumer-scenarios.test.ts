@@ -1,4 +1,4 @@
-// The stories of consumer groups, told by our coordinator.
+// Compares the consumer group scenarios with their golden file.
 import { CoordinatorWorld } from '../coordinator-world.ts';
 import { testStories } from '../../golden-stories.ts';
 import { DEFAULT_CONSUMER_SETTINGS } from './consumer-settings.ts';

@@ -1,8 +1,9 @@
-// Stories of consumer groups. How they come out is in consumer-scenarios.golden.txt; a real Kafka 4.3.1 tells the same (kafka-consumer-scenarios.ts).
+// Consumer group scenarios. The golden file holds the expected transcripts, which Apache Kafka 4.3.1 also
+// produces.
 import { MEMBER_SCENARIOS } from '../member-scenarios.ts';
 import type { ConsumerTranscript } from './consumer-transcript.ts';
 
-/** Small, so that a real process can be waited for. */
+/** Short timeouts, so that the scenarios also run quickly against a real broker. */
 export const CONSUMER_SCENARIO_SETTINGS = {
   sessionTimeoutMs: 1_500,
   heartbeatIntervalMs: 500,

@@ -1,10 +1,10 @@
-// Settings of consumer groups, named as in Kafka. Some hold for all groups, some may be set for each (`GROUP` configs).
 import type { ConsumerGroupConfig, ConsumerGroupsSettings } from '../../../settings/consumer-group-config.ts';
 import type { AssignorName } from './assignor.ts';
 
+/** The coordinator's config for consumer groups. */
 export interface ConsumerGroupSettings extends ConsumerGroupsSettings {
   readonly assignors: readonly AssignorName[];
-  /** Those of one group, as they are now. */
+  /** Returns a group's current config, including its `GROUP` config overrides. */
   of(groupId: string): ConsumerGroupConfig;
 }
 

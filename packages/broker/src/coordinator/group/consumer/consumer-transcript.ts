@@ -1,8 +1,8 @@
-// What happens in a consumer group (KIP-848), written down line by line:
+// Sends consumer group (KIP-848) requests and records them, with their responses, as a transcript:
 //
-//   a joins orders                           what is sent, by whom
-//     a: epoch 2, reads orders 0 1 2         what is answered
-//   a beats                                  says that it reads what it was told last
+//   a joins orders                           a request
+//     a: epoch 2, reads orders 0 1 2         its response
+//   a beats                                  a heartbeat that reports the last assignment as owned
 //     a: epoch 2
 import { newConsumerGroupDescribeRequest } from '@moldau/protocol/generated/consumer-group-describe.ts';
 import type { Assignment } from '@moldau/protocol/generated/consumer-group-describe.ts';
@@ -63,7 +63,7 @@ interface Told {
 
 export class ConsumerTranscript extends MemberTranscript<AnyConsumerCoordinator> {
   readonly #told = new Map<string, Told>();
-  /** Of members of the classic protocol. */
+  /** State of the members that use the classic protocol. */
   readonly #classic = new Map<string, { readonly memberId: string; readonly generationId: number }>();
   readonly #names = new Map<string, string>();
 
@@ -71,7 +71,7 @@ export class ConsumerTranscript extends MemberTranscript<AnyConsumerCoordinator>
     return this.#told.get(name)?.epoch;
   }
 
-  /** @param topics separated by commas */
+  /** @param topics comma-separated topic names */
   async join(
     name: string,
     topics = 'orders',
@@ -87,7 +87,7 @@ export class ConsumerTranscript extends MemberTranscript<AnyConsumerCoordinator>
     });
   }
 
-  /** Says that it reads what it was told last, or what `more` says. */
+  /** Sends a heartbeat that reports the last received assignment as owned, unless `overrides` replaces it. */
   async beat(name: string, more: Partial<ConsumerGroupHeartbeatRequest> = {}, how = ''): Promise<void> {
     const told = this.#told.get(name);
     await this.#beat(`${name} beats${how}`, name, {
@@ -105,7 +105,10 @@ export class ConsumerTranscript extends MemberTranscript<AnyConsumerCoordinator>
     await this.#beat(`${name} leaves`, name, { memberEpoch: -1, ...more });
   }
 
-  /** A consumer of the classic protocol joins; it is given an id. @param reads the partitions of `orders` that it has */
+  /**
+   * Joins with the classic protocol, in which the coordinator generates the member ID.
+   * @param owned the partitions of `orders` that the member owns
+   */
   async joinClassic(name: string, reads: readonly number[] = []): Promise<void> {
     const version = 3;
     const request = newJoinGroupRequest({

@@ -1,5 +1,6 @@
-// One decision about one consumer group while it is being made: the group as it is so far, the records that say so, and which timers start. The steps of
-// the protocol (consumer-heartbeat.ts, ...) move it forward; nothing outside it changes until the decision is enacted.
+// Builds one decision about a consumer group. The protocol functions update an overlay on the stored group
+// and collect records, replies and timers. The coordinator's state changes only when the decision is
+// executed.
 import type { CoordinatorRecord } from '../../coordinator-log.ts';
 import type { DecisionContext, Reply } from '../../coordinator-shard.ts';
 import type { TopicCatalog } from '../commit-partitions.ts';
@@ -36,13 +37,13 @@ export class ConsumerTransition {
   readonly records: CoordinatorRecord[] = [];
   readonly replies: Reply[] = [];
   readonly timers: TimerStart[] = [];
-  /** The group as it is stored. */
+  /** The group before this decision. */
   readonly before: ConsumerGroup;
-  /** Undefined: gone. */
+  /** In these overlays, an undefined value marks a removed entry. */
   readonly #members = new Map<string, ConsumerMember | undefined>();
   readonly #targets = new Map<string, TargetPartitions | undefined>();
   readonly #patterns = new Map<string, ResolvedPattern | undefined>();
-  /** By topic id and partition, where it is another one than before; undefined: nobody. */
+  /** Changed owners, by topic ID and partition. An undefined value means that the partition has no owner. */
   readonly #owners = new Map<string, string | undefined>();
   #epochs: GroupEpochs;
   #size: number;
@@ -69,7 +70,7 @@ export class ConsumerTransition {
     return this.#size;
   }
 
-  /** What the group would take more in memory. */
+  /** Returns the additional memory that the decision needs. */
   growth(): Growth {
     if (this.records.length === 0) return NO_GROWTH;
     const { members, targets, patterns } = this.before;
@@ -93,7 +94,7 @@ export class ConsumerTransition {
     return this.#members.has(memberId) ? this.#members.get(memberId) : this.before.members.get(memberId);
   }
 
-  /** The static member of the instance id. */
+  /** Returns the static member with this instance ID. */
   ofInstance(groupInstanceId: string): ConsumerMember | undefined {
     for (const member of this.#members.values())
       if (member?.groupInstanceId === groupInstanceId) return member;
@@ -126,7 +127,7 @@ export class ConsumerTransition {
     return this.#owners.has(key) ? this.#owners.get(key) : this.before.ownerOf(topicId, partition);
   }
 
-  /** Stores who the member is, where that is new. */
+  /** Updates the member, and adds a member metadata record if its metadata changed. */
   putIdentity(member: ConsumerMember): void {
     const before = this.member(member.memberId);
     if (before === undefined || !sameIdentity(before, member))
@@ -134,7 +135,7 @@ export class ConsumerTransition {
     this.#put(before, member);
   }
 
-  /** Stores what the member has been told to read, where that is new; says whether it is. */
+  /** Adds a current assignment record if the assignment changed. Returns true if it did. */
   putAssignment(member: ConsumerMember): boolean {
     const before = this.member(member.memberId);
     if (before !== undefined && sameAssignment(before, member)) return false;
@@ -142,7 +143,7 @@ export class ConsumerTransition {
     return true;
   }
 
-  /** Stores what the member has been told to read. */
+  /** Adds a current assignment record unconditionally. */
   storeAssignment(member: ConsumerMember): void {
     this.records.push(assignmentRecord(this.groupId, member));
     this.#put(this.member(member.memberId), member);
@@ -177,12 +178,12 @@ export class ConsumerTransition {
     this.#patterns.set(pattern, undefined);
   }
 
-  /** The group goes on from epochs that it had under another protocol. */
+  /** Sets the epochs of a group that is converted from the classic protocol. */
   adoptEpochs(epochs: GroupEpochs): void {
     this.#epochs = epochs;
   }
 
-  /** A new group epoch: the target is to be decided on anew. */
+  /** Increments the group epoch, which makes the target assignment stale. */
   bumpEpoch(metadataHash: bigint): void {
     this.#epochs = { ...this.#epochs, groupEpoch: this.#epochs.groupEpoch + 1, metadataHash };
     this.storeEpoch();
@@ -192,7 +193,7 @@ export class ConsumerTransition {
   }
 
   /**
-   * The target is that of the group's epoch.
+   * Marks the target assignment as current for the group epoch.
    * @param assignedAtMs 0 lets the next assignment skip the assignment interval
    */
   targetDecided(assignedAtMs = this.context.nowMs): void {

@@ -13,7 +13,7 @@ import { writeAssignment } from './embedded-protocol.ts';
 
 /**
  * Returns the classic group, or undefined if the group must remain a consumer group.
- * @param gone the members that leave. Empty if a classic member replaces a static member.
+ * @param removed the members that leave. Empty if a classic member replaces a static member.
  */
 export function downgrade(
   transition: ConsumerTransition,

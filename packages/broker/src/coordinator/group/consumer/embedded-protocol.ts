@@ -1,5 +1,5 @@
-// What consumers of the classic protocol say inside of it: their subscriptions (JoinGroup), and what they are assigned (SyncGroup). The bytes begin with a
-// version; one that is newer than any known here is read as the newest, as clients do.
+// Encodes and decodes the consumer protocol that classic members embed in JoinGroup (subscriptions) and
+// SyncGroup (assignments). As in the clients, an unknown newer version is read as the highest known version.
 import {
   consumerProtocolAssignment,
   type ConsumerProtocolAssignment,
@@ -15,11 +15,11 @@ import type { TopicCatalog } from '../commit-partitions.ts';
 import { encode } from '../record-codec.ts';
 import type { TargetPartitions } from './member-partitions.ts';
 
-/** Undefined: the bytes are none. */
+/** Returns undefined if the bytes are malformed. */
 export const readSubscription = (bytes: Uint8Array): ConsumerProtocolSubscription | undefined =>
   read(consumerProtocolSubscription, bytes);
 
-/** What a member was assigned; nothing for a member that was not. Undefined: the bytes are none. */
+/** Empty bytes decode to an empty assignment. Returns undefined if the bytes are malformed. */
 export const readAssignment = (bytes: Uint8Array): ConsumerProtocolAssignment | undefined =>
   bytes.byteLength === 0
     ? { assignedPartitions: [], userData: null }
@@ -36,7 +36,7 @@ function read<Message>(codec: Codec<Message>, bytes: Uint8Array): Message | unde
   }
 }
 
-/** The assignment in the version of the member's subscription. Topics that are gone are left out. */
+/** Encodes the assignment in the same version as the member's subscription. Omits deleted topics. */
 export function writeAssignment(
   topics: TopicCatalog,
   partitions: ReadonlyMap<string, { keys(): Iterable<number> }>,
@@ -53,7 +53,7 @@ export function writeAssignment(
   return encode(consumerProtocolAssignment, version, version, { assignedPartitions, userData: null });
 }
 
-/** By the ids of the topics, of those that exist. */
+/** Keys the partitions by topic ID. Omits unknown topics. */
 export function byTopicId(
   topics: TopicCatalog,
   partitions: readonly { readonly topic: string; readonly partitions: readonly number[] }[],

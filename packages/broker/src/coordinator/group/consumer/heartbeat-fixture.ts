@@ -1,4 +1,4 @@
-// What a consumer says that joins its group, or lives on in it, for tests that are about something else.
+// Creates a default consumer heartbeat for tests.
 import type { ConsumerHeartbeat } from './consumer-heartbeat.ts';
 
 export const heartbeatOf = (memberId: string, memberEpoch = 0): ConsumerHeartbeat => ({

@@ -1,10 +1,12 @@
-// Tells the stories of consumer-scenarios.ts to a real broker (kafka-member-stories.ts):
+// Runs the consumer group scenarios against a real broker:
 //
-//   node kafka-consumer-scenarios.ts HOST:PORT [part of a name]
+//   node kafka-consumer-scenarios.ts HOST:PORT [name filter]
 //
-// It needs CONSUMER_SCENARIO_SETTINGS times five:
-//   group.consumer.min.session.timeout.ms=1 group.consumer.session.timeout.ms=7500 group.consumer.min.heartbeat.interval.ms=1
-//   group.consumer.heartbeat.interval.ms=2500 group.consumer.assignment.interval.ms=0 group.initial.rebalance.delay.ms=0
+// The broker's config must be CONSUMER_SCENARIO_CONFIG multiplied by five:
+//
+//   group.consumer.min.session.timeout.ms=1 group.consumer.session.timeout.ms=7500
+//   group.consumer.min.heartbeat.interval.ms=1 group.consumer.heartbeat.interval.ms=2500
+//   group.consumer.assignment.interval.ms=0 group.initial.rebalance.delay.ms=0
 import {
   consumerGroupDescribeRequest,
   consumerGroupDescribeResponse,

@@ -1,14 +1,14 @@
-// Which partitions belong to a member of a consumer group, by topic id (base64url). Values never change in place.
+// Immutable sets of partitions, keyed by topic ID (base64url), for member assignments.
 
-/** What a member is to have in the end. */
+/** A target assignment. */
 export type TargetPartitions = ReadonlyMap<string, ReadonlySet<number>>;
 
-/** What a member has been told to read: each partition with the member epoch in which it was given. */
+/** A current assignment. Maps each partition to the member epoch in which it was assigned. */
 export type OwnedPartitions = ReadonlyMap<string, ReadonlyMap<number, number>>;
 
 export const NO_PARTITIONS: ReadonlyMap<string, never> = new Map<string, never>();
 
-/** Either of them. */
+/** TargetPartitions or OwnedPartitions. */
 type Partitions = ReadonlyMap<
   string,
   { readonly size: number; has(partition: number): boolean; keys(): Iterable<number> }
@@ -38,7 +38,7 @@ export const samePartitions = (left: Partitions, right: Partitions): boolean =>
       return others?.size === ofTopic.size && [...ofTopic.keys()].every((partition) => others.has(partition));
     }));
 
-/** As `samePartitions`, and given in the same epochs. */
+/** Like `samePartitions`, but also compares the assignment epochs. */
 export const sameOwned = (left: OwnedPartitions, right: OwnedPartitions): boolean =>
   left === right ||
   (samePartitions(left, right) &&
@@ -46,7 +46,7 @@ export const sameOwned = (left: OwnedPartitions, right: OwnedPartitions): boolea
       [...ofTopic].every(([partition, epoch]) => right.get(topicId)?.get(partition) === epoch),
     ));
 
-/** Those for which `keep` holds; topics without any are left out. */
+/** Returns the partitions that satisfy `predicate`. Omits topics that have none. */
 export function filterOwned(
   owned: OwnedPartitions,
   keep: (topicId: string, partition: number) => boolean,

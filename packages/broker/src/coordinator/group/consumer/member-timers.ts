@@ -1,12 +1,15 @@
-// When time next matters to the members of consumer groups. Kept beside the groups and not in them: a heartbeat must not be a change of the group, and
-// that a member was heard of stays true even when the records around it are discarded.
+// The timers of consumer, share and streams groups.
 //
-//   session      the member is silent: it is taken for gone
-//   revocation   it does not let go of what it is to give up
-//   join, sync   it speaks the classic protocol, and does not join again, or does not fetch its assignment
-//   delay        of a group, without a member's name: so long its first members wait for others
+//   session      the member has not sent a heartbeat
+//   revocation   the member has not revoked its partitions
+//   join, sync   a classic member has not rejoined, or has not fetched its assignment
+//   delay        the group's initial rebalance delay (uses the empty member ID)
 //
-// A group's entry in the queue is a lower bound: heartbeats only move sessions later, so the queue is looked at again when the bound is reached.
+// Timers are stored outside the groups for two reasons. A heartbeat must not modify the group, and a received
+// heartbeat stays valid even if nearby records are rolled back.
+//
+// A group's entry in the queue is a lower bound. Heartbeats only move deadlines later, so the entry is
+// recomputed when it becomes due.
 import { DeadlineQueue } from '../../deadline-queue.ts';
 
 export type TimerKind = 'session' | 'revocation' | 'join' | 'sync' | 'delay';
@@ -14,17 +17,17 @@ export type TimerKind = 'session' | 'revocation' | 'join' | 'sync' | 'delay';
 export interface TimerStart {
   readonly memberId: string;
   readonly kind: TimerKind;
-  /** Undefined: it is over. */
+  /** Undefined cancels the timer. */
   readonly timeoutMs: number | undefined;
-  /** Only if there is none. */
+  /** If true, a running timer is not restarted. */
   readonly unlessRunning?: boolean;
 }
 
 export class MemberTimers {
-  /** By group, then by kind and member: when it ends, monotonic milliseconds. */
+  /** Deadlines in monotonic milliseconds, by group ID and then by timer kind and member ID. */
   readonly #ends = new Map<string, Map<string, number>>();
   readonly #queue = new DeadlineQueue<string>();
-  /** What `ended` has told last. */
+  /** The keys that `expired` returned last. */
   #told: ReadonlySet<string> = new Set();
 
   earliest(): { readonly key: string; readonly atMs: number } | undefined {
@@ -48,7 +51,7 @@ export class MemberTimers {
     }
   }
 
-  /** When the group is looked at next; undefined: nothing runs. No timer of it ends before. */
+  /** Returns a lower bound on the group's next deadline, or undefined if it has no timers. */
   nextLook(groupId: string): number | undefined {
     return this.#queue.get(groupId);
   }
@@ -57,7 +60,7 @@ export class MemberTimers {
     return this.#ends.get(groupId)?.has(`${kind} ${memberId}`) ?? false;
   }
 
-  /** What is over by now, or a part of it: the rest comes after `settle`. */
+  /** Returns up to MAX_EXPIRED_PER_BATCH expired timers. The rest become due again after `reschedule`. */
   ended(groupId: string, nowMs: number): { readonly memberId: string; readonly kind: TimerKind }[] {
     const over = [...(this.#ends.get(groupId) ?? [])].filter(([, atMs]) => atMs <= nowMs);
     const keys = over.slice(0, MOST_AT_ONCE).map(([key]) => key);
@@ -68,7 +71,7 @@ export class MemberTimers {
     }));
   }
 
-  /** The group that is due has to wait, for others' sake. False: none is due. */
+  /** Postpones the group that is due so that others run first. Returns false if no group is due. */
   putOff(nowMs: number): boolean {
     const due = this.earliest();
     if (due === undefined || due.atMs > nowMs) return false;
@@ -76,7 +79,10 @@ export class MemberTimers {
     return true;
   }
 
-  /** What `ended` has told has been dealt with: forgets it and members that are gone, and finds when the group is to be looked at next. */
+  /**
+   * Drops the timers that `expired` returned and those of removed members, then schedules the group's next
+   * deadline.
+   */
   settle(groupId: string, nowMs: number, isMember: (memberId: string) => boolean): void {
     const ends = this.#ends.get(groupId);
     let next = Infinity;
@@ -95,9 +101,9 @@ export class MemberTimers {
   }
 }
 
-/** Members of a group whose time is over that are dealt with together: all that is stored of them has to fit into one batch. */
+/** Limits the timers handled in one decision, because its records must fit in one batch. */
 const MOST_AT_ONCE = 500;
-/** Until a group is looked at again of which something could not be stored. */
+/** Delay before retrying a group whose records could not be written. */
 export const PUT_OFF_MS = 60_000;
 
 const memberOf = (key: string): string => key.slice(key.indexOf(' ') + 1);

@@ -1,4 +1,4 @@
-// Regular expressions of consumer groups: matched by the coordinator, again when topics come, and only for what the member may know of.
+// Tests server-side resolution of regex subscriptions.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { newConsumerGroupHeartbeatRequest } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
@@ -18,7 +18,7 @@ async function beat(
   const request = newConsumerGroupHeartbeatRequest({ groupId: 'g', memberId: 'a', ...more });
   const client = { ...world.client(1), mayDescribe, pause: () => undefined };
   const answer = world.coordinator.consumerGroupHeartbeat(request, client);
-  // The expressions come first.
+  // Let the regular expressions resolve before flushing.
   await world.settle();
   return world.durably(answer);
 }
@@ -56,8 +56,8 @@ test('who subscribes to names as well is given these first, and soon after what 
     assert.equal(answer.heartbeatIntervalMs, given.length < 3 ? 500 : 5_000);
     return answer.memberEpoch;
   };
-  // Partitions are assigned once a second at most: the names have to wait, too.
-  // Another member stays, because the first member of an empty group is assigned immediately.
+  // The assignment interval of one second also delays the named topics. A second member is needed because the
+  // first member of an empty group is assigned immediately.
   await beat(world, { ...joining(''), memberId: 'other', subscribedTopicNames: ['unknown'] });
   let memberEpoch = note(await beat(world, { ...joining('ord.*'), subscribedTopicNames: ['payments'] }));
   for (let beats = 0; beats < 6; beats++) {
@@ -84,7 +84,7 @@ test('the expression is forgotten with its last member, and known after a restar
   await world.restart();
   assert.equal((await beat(world, { memberEpoch, topicPartitions: [] })).errorCode, 0);
   await beat(world, { memberEpoch: -1 });
-  // Partitions are assigned once a second at most.
+  // Wait out the assignment interval.
   await world.advance(1_000);
   const joined = await beat(world, joining('ord.*'));
   assert.deepEqual(topicsOf(world, joined), ['orders']);

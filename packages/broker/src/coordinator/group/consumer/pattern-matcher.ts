@@ -1,9 +1,12 @@
-// Finds the topics that regular expressions of consumer groups match, before a decision needs them: there may be a million names, so that the event loop is
-// given back in between. RE2, as in Kafka: it takes time in proportion to the names (fairness/bounded-pattern.ts).
+// Resolves the regular expressions of consumer groups to topic names, before the decision that needs them.
+// There may be a million topics, so matching yields to the event loop. As in Kafka, the engine is RE2, which
+// runs in linear time.
 //
-// A group's expressions are matched anew when one is new, when topics came or went, and every `group.consumer.regex.refresh.interval.ms`, since access
-// rules may have changed. Kafka answers first and matches later, so that its members wait for another heartbeat. Here only those do who subscribe to names as well:
-// clients count on being given these first, alone.
+// An expression is resolved when it is new, when topics are created or deleted, and every
+// `group.consumer.regex.refresh.interval.ms` to pick up ACL changes.
+//
+// Kafka responds first and resolves later, which costs the member another heartbeat. Moldau does that only if
+// the member also subscribes to topics by name, because clients expect those to be assigned first.
 import type { Clock } from '@moldau/runtime';
 import type { ConsumerGroupHeartbeatRequest } from '@moldau/protocol/generated/consumer-group-heartbeat.ts';
 import { boundedPattern } from '../../../fairness/bounded-pattern.ts';
@@ -13,18 +16,18 @@ import { refused, type Refusal } from './consumer-answer.ts';
 import type { ResolvedPattern } from './consumer-group.ts';
 import { patternOf } from './consumer-member.ts';
 
-/** Topics come one after the other: not every one of them has all names matched. */
+/** Minimum time between refreshes caused by topic changes, which often arrive in bursts. */
 const LEAST_INTERVAL_MS = 10_000;
-/** Names between two questions for a pause. */
+/** The number of names matched between chances to yield to the event loop. */
 const NAMES_AT_ONCE = 100;
-/** Expressions whose matches are kept, for other members and groups that have the same. */
+/** Maximum number of cached expressions. The cache is shared by all members and groups. */
 const MAX_KEPT = 100;
 
-/** Who asks. */
+/** The client on whose behalf expressions are resolved. */
 export interface PatternClient {
-  /** Whether it may know of the topic: expressions match no others. */
+  /** Whether the client has Describe permission on the topic. Other topics never match. */
   mayDescribe(topic: string): boolean;
-  /** Lets others have the event loop, where it is their turn (fairness/turns.ts). */
+  /** Yields to the event loop if the current time slice is used up. */
   pause(): Promise<void> | undefined;
 }
 
@@ -33,7 +36,7 @@ const NOTHING: ReadonlyMap<string, ResolvedPattern> = new Map();
 export class PatternMatcher {
   readonly #topics: TopicCatalog;
   readonly #clock: Clock;
-  /** By expression, as of `#version`. */
+  /** Cached matches by expression, valid for `#version`. */
   readonly #matches = new Map<string, Promise<readonly string[]>>();
   #version = -1;
 
@@ -42,7 +45,9 @@ export class PatternMatcher {
     this.#clock = clock;
   }
 
-  /** What the request's group needs matched now; a refusal when its own expression is none. */
+  /**
+   * Resolves the group's new or stale expressions. Returns an error if the request's expression is invalid.
+   */
   matchFor(
     state: GroupState,
     { groupId, memberId, subscribedTopicNames, subscribedTopicRegex }: ConsumerGroupHeartbeatRequest,
@@ -85,7 +90,7 @@ export class PatternMatcher {
     return matched;
   }
 
-  /** All topics that match, whoever asks. */
+  /** Returns all matching topics, before ACL filtering. */
   #namesFor(pattern: string, client: PatternClient): Promise<readonly string[]> {
     const { namesVersion } = this.#topics;
     if (namesVersion !== this.#version) this.#matches.clear();

@@ -1,10 +1,12 @@
-// Regular expressions of a consumer group, and the topics that they matched when they were last looked at.
 import type { ResolvedPattern } from './consumer-group.ts';
 import { sameTopics } from './consumer-member.ts';
 import type { ConsumerTransition } from './consumer-transition.ts';
 import { subscribersOf } from './subscriptions.ts';
 
-/** Stores what was matched, of expressions that somebody still has. Returns whether other topics match than before. */
+/**
+ * Stores resolved expressions that still have subscribers. Returns true if any set of matching topics
+ * changed.
+ */
 export function applyPatterns(
   transition: ConsumerTransition,
   matched: ReadonlyMap<string, ResolvedPattern>,
@@ -12,7 +14,7 @@ export function applyPatterns(
   let changed = false;
   for (const [pattern, resolved] of matched) {
     const before = transition.pattern(pattern);
-    // Somebody else had it matched meanwhile.
+    // Another request has stored a newer result in the meantime.
     if (before !== undefined && before.resolvedAtMs > resolved.resolvedAtMs) continue;
     if (subscribersOf(transition, pattern) === 0) continue;
     if (!sameTopics(before?.topics ?? [], resolved.topics)) changed = true;
@@ -21,7 +23,7 @@ export function applyPatterns(
   return changed;
 }
 
-/** A member has the expression no longer. */
+/** Deletes a resolved expression if it has no subscribers left. */
 export function forgetPattern(transition: ConsumerTransition, pattern: string | undefined): void {
   if (
     pattern !== undefined &&

@@ -1,8 +1,10 @@
-// `range`: the partitions of each topic are cut into as many ranges as it has subscribers, in the order of the members. Topics with as many partitions are
-// cut alike, so whoever reads partition 3 of one reads partition 3 of the other: streams can be joined.
 import type { Subscriber } from './assignor.ts';
 import type { TargetPartitions } from './member-partitions.ts';
 
+/**
+ * The `range` assignor. Splits each topic's partitions into one contiguous range per subscriber, in member
+ * order. Topics with equal partition counts are split identically, which allows co-partitioned joins.
+ */
 export function assignRanges(
   members: readonly Subscriber[],
   partitionsOf: (topicId: string) => number,
@@ -11,7 +13,7 @@ export function assignRanges(
   const subscribers = new Map<string, number>();
   for (const { topicIds } of sorted)
     for (const topicId of topicIds) subscribers.set(topicId, (subscribers.get(topicId) ?? 0) + 1);
-  /** Of each topic: how many subscribers have had their range, and where the next begins. */
+  /** Per topic, the number of subscribers served so far and the start of the next range. */
   const given = new Map<string, { members: number; next: number }>();
   return new Map(
     sorted.map(({ memberId, topicIds }) => {
@@ -30,7 +32,7 @@ export function assignRanges(
   );
 }
 
-/** Static members come first, by the ids that outlive their restarts. */
+/** Sorts static members first, by instance ID, which is stable across restarts. */
 function byInstanceThenId(left: Subscriber, right: Subscriber): number {
   if (left.groupInstanceId === null && right.groupInstanceId === null)
     return compare(left.memberId, right.memberId);

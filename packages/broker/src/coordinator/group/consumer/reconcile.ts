@@ -1,9 +1,10 @@
-// How one member of a consumer group moves towards what it is to read. First it lets go, then it is given: a partition that somebody else still has is
-// waited for, so that nobody reads it twice. Members of streams groups do so with their tasks (streams/tasks.ts).
+// Moves a member's current assignment towards its target, like Kafka's CurrentAssignmentBuilder. A member
+// revokes partitions before it gets new ones, and gets a partition only after its previous owner has released
+// it. Streams groups use the same logic for tasks.
 //
-//   it has more than the target     UNREVOKED    keeps its epoch, is told to read less, and says in a later heartbeat that it does
-//   the others have not let go      UNRELEASED   is in the new epoch, with what was free
-//   otherwise                       STABLE       is in the new epoch, with all that the target gives it
+//   UNREVOKED    must revoke partitions; keeps its epoch until a later heartbeat confirms the revocation
+//   UNRELEASED   has the new epoch and all free target partitions; waits for the others
+//   STABLE       has the new epoch and its whole target
 import type { MemberProgress } from './consumer-member.ts';
 import {
   eachPartition,
@@ -18,18 +19,18 @@ import {
 export interface ReconcileInput {
   readonly assignmentEpoch: number;
   readonly target: TargetPartitions;
-  /** Whether the member subscribes to the topic: the target may be older than that. */
+  /** Whether the member subscribes to the topic. The target may predate a subscription change. */
   readonly subscribes: (topicId: string) => boolean;
   readonly subscriptionChanged: boolean;
-  /** Whether it has to be waited for. */
+  /** Whether another member still owns the partition. */
   readonly isTaken: (topicId: string, partition: number) => boolean;
-  /** What the member says that it reads; undefined when it does not say. */
+  /** The partitions that the member reports as owned, or undefined if the request omits them. */
   readonly reported: TargetPartitions | undefined;
-  /** The member's epoch while it has to let go of something; left out: as before. */
+  /** The member's epoch while it is revoking. Defaults to its current epoch. */
   readonly revokingEpoch?: number;
 }
 
-/** The member as it is told to be from now on. */
+/** Returns the member with its next assignment. */
 export function reconcile<Member extends MemberProgress>(member: Member, input: ReconcileInput): Member {
   const stays =
     member.state === 'STABLE'
@@ -43,7 +44,7 @@ const stillReads = (reported: TargetPartitions | undefined, revoking: OwnedParti
   reported === undefined ||
   [...eachPartition(reported)].some(([topicId, partition]) => hasPartition(revoking, topicId, partition));
 
-/** What the member does not subscribe to any more is taken from it before the next target is known. */
+/** Revokes the partitions of unsubscribed topics without waiting for the next target assignment. */
 function withoutUnsubscribed<Member extends MemberProgress>(member: Member, input: ReconcileInput): Member {
   const gone = filterOwned(member.assigned, (topicId) => !input.subscribes(topicId));
   if (gone.size === 0) return member;

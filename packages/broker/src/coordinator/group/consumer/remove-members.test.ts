@@ -1,4 +1,3 @@
-// A member leaves while the time of another is over and nobody has looked yet: that one is taken out all the same.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '@moldau/runtime/simulated/seeded-random.ts';

@@ -1,4 +1,3 @@
-// Members of a consumer group are taken out: they left, or their time is over. What is left may be a classic group.
 import type { DecisionContext } from '../../coordinator-shard.ts';
 import type { TopicCatalog } from '../commit-partitions.ts';
 import { decisionOf, type GroupDecision } from '../group-decision.ts';
@@ -14,7 +13,7 @@ interface ConsumerState {
   readonly consumers: ConsumerGroups;
 }
 
-/** The members are taken out; if only classic ones are left the group becomes one of theirs. */
+/** Removes the members. Downgrades the group if only classic members remain. */
 export function decideWithout(
   transition: ConsumerTransition,
   gone: ReadonlySet<string>,
@@ -27,11 +26,11 @@ export function decideWithout(
   }
   fenceMembers(transition, gone);
   if (answered !== undefined) transition.reply(answered);
-  // Without a request time was the reason: then all that is over by now has been looked at.
+  // Without a request, the cause is a timeout, so the expired timers have now been handled.
   return decided(transition, undefined, answered === undefined);
 }
 
-/** Takes out members whose time is over. */
+/** Removes the members whose timers have expired. */
 export function expireMembers(
   state: ConsumerState,
   context: DecisionContext,
@@ -41,13 +40,13 @@ export function expireMembers(
   const gone = new Set<string>();
   for (const { memberId, kind } of state.consumers.timers.ended(groupId, context.monotonicMs)) {
     const member = transition.member(memberId);
-    // What the timer was for may have been undone.
+    // A rollback may have undone the revocation that started the timer.
     if (member !== undefined && (kind !== 'revocation' || member.state === 'UNREVOKED')) gone.add(memberId);
   }
   return decideWithout(transition, gone);
 }
 
-/** The decision that a transition has come to. */
+/** Converts a finished transition to a decision. */
 export function decided(
   { groupId, records, replies, timers, context }: ConsumerTransition,
   seen?: { readonly version: object; readonly groupEpoch: number },

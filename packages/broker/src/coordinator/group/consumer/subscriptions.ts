@@ -1,9 +1,10 @@
-// Which topics the members of a consumer group subscribe to: by name, and by regular expressions as they were last matched.
+// Computes the subscribed topics and the target assignment of a consumer group. Members subscribe by topic
+// name or by regular expression.
 import { patternOf, type ConsumerMember } from './consumer-member.ts';
 import type { ConsumerTransition } from './consumer-transition.ts';
 import { groupHash } from './topic-hash.ts';
 
-/** Ids of the topics that the member subscribes to, of those that exist. */
+/** Returns the IDs of the existing topics that the member subscribes to. */
 export function subscribedTopicIds(
   transition: ConsumerTransition,
   member: ConsumerMember,
@@ -16,7 +17,7 @@ export function subscribedTopicIds(
   return ids;
 }
 
-/** Stands for all topics that any member subscribes to, as they are now. */
+/** Hashes the current metadata of all subscribed topics. */
 export function metadataHash(transition: ConsumerTransition): bigint {
   const hashes = new Map<string, bigint>();
   for (const member of transition.members()) {
@@ -35,7 +36,7 @@ function namesOf(transition: ConsumerTransition, member: ConsumerMember): Iterab
   return matched.length === 0 ? member.subscribedTopics : [...member.subscribedTopics, ...matched];
 }
 
-/** How many members have the regular expression. */
+/** Counts the members that subscribe with the regular expression. */
 export function subscribersOf(transition: ConsumerTransition, pattern: string): number {
   let count = 0;
   for (const member of transition.members()) if (patternOf(member) === pattern) count++;

@@ -1,10 +1,12 @@
-// The target of a consumer group: decided on anew when the group epoch has moved on, but not more often than `group.consumer.assignment.interval.ms`
-// allows. Whoever comes in between is told with a later heartbeat.
 import { ASSIGNORS, type AssignorName } from './assignor.ts';
 import type { ConsumerTransition } from './consumer-transition.ts';
 import { NO_PARTITIONS } from './member-partitions.ts';
 import { subscribedTopicIds } from './subscriptions.ts';
 
+/**
+ * Computes a new target assignment if the group epoch has advanced, at most once per
+ * `group.consumer.assignment.interval.ms`. Changes within the interval are picked up by a later heartbeat.
+ */
 export function updateTarget(transition: ConsumerTransition): void {
   const { groupEpoch, assignmentEpoch, assignedAtMs } = transition.epochs;
   if (assignmentEpoch >= groupEpoch) return;
@@ -30,7 +32,7 @@ export function updateTarget(transition: ConsumerTransition): void {
   transition.targetDecided();
 }
 
-/** The one that most members ask for; the first that is allowed where nobody does. */
+/** Returns the assignor that most members request, or the first configured one if none does. */
 export function preferredAssignor(group: {
   members(): Iterable<{ readonly serverAssignor: string | null }>;
   readonly settings: { readonly consumer: { readonly assignors: readonly AssignorName[] } };

@@ -1,10 +1,13 @@
-// A number for all that a consumer group has to know of a topic: when it is another one than before, partitions are assigned anew. Kafka 4.1 and later
-// keep the same number in the group's record, so it must be theirs: a group that is taken over goes on without a rebalance.
+// Hashes the topic metadata that affects assignment. A changed hash triggers a new assignment.
 //
-//   of a topic    0 | id | name | how many partitions | each: its number | racks of its replicas, sorted
-//   of a group    those of its topics, sorted by their names; 0 without topics
+// Kafka 4.1 and later store this hash in the group's record. Ours must be identical, so that an imported
+// group continues without a rebalance.
 //
-// Numbers are little-endian, a text is its UTF-16 units and behind them how many there are; before a rack that length comes once more.
+//   topic hash   0 | ID | name | partition count | per partition: index | sorted replica racks
+//   group hash   the topic hashes, sorted by topic name; 0 if there are no topics
+//
+// Numbers are little-endian. A string is its UTF-16 code units followed by its length. A rack is also
+// preceded by its length.
 import { uuidFromString } from '@moldau/protocol/uuid.ts';
 import { xxh3 } from './xxh3.ts';
 
@@ -12,7 +15,7 @@ export interface HashedTopic {
   readonly name: string;
   /** base64url */
   readonly id: string;
-  /** Of each partition: the racks of its replicas, of those that have one. */
+  /** The replica racks of each partition. Replicas without a rack are omitted. */
   readonly racks: readonly (readonly string[])[];
 }
 
@@ -25,13 +28,13 @@ export function topicHash({ name, id, racks }: HashedTopic): bigint {
   return xxh3(Buffer.concat(parts));
 }
 
-/** @param hashes by the name of the topic */
+/** @param hashes topic hashes by topic name */
 export function groupHash(hashes: ReadonlyMap<string, bigint>): bigint {
   if (hashes.size === 0) return 0n;
   const sorted = [...hashes].toSorted(([left], [right]) => (left < right ? -1 : 1));
   const bytes = Buffer.alloc(8 * sorted.length);
   for (const [at, [, hash]] of sorted.entries()) bytes.writeBigUInt64LE(hash, 8 * at);
-  // The record has it as a signed number.
+  // The record stores the hash as a signed integer.
   return BigInt.asIntN(64, xxh3(bytes));
 }
 

@@ -1,22 +1,25 @@
-// `uniform`: everyone reads as many partitions as the others, as far as subscriptions allow, and keeps what it had as far as that allows.
+// The `uniform` assignor balances partition counts as far as subscriptions allow, and otherwise keeps
+// existing assignments.
 //
-// Topic by topic, the partitions are poured over its subscribers like water over an uneven ground: whoever has least of the other topics gets most of this
-// one. Once every topic is level with the others nothing moves any more.
+// It uses water-filling, one topic at a time. Subscribers with the fewest partitions of other topics get the
+// most of this one. Rounds repeat until no partition moves.
 //
 //      partitions      ~~~~~~~~~~~~~~~~   level
-//                      |    |####|    |   of this topic
+//                      |    |####|    |   this topic
 //                      |####|####|####|
-//                      +----+####+####+   of other topics
+//                      +----+####+####+   other topics
 //                        a    b    c
 import type { Subscriber } from './assignor.ts';
 import type { TargetPartitions } from './member-partitions.ts';
 
-/** Where subscriptions differ a round can make room for another; they are level after two or three. */
+/**
+ * With different subscriptions, one round can enable moves in the next. Two or three rounds usually suffice.
+ */
 const MAX_ROUNDS = 16;
 
 interface Share {
   readonly memberId: string;
-  /** Partitions of all topics. */
+  /** The number of assigned partitions across all topics. */
   load: number;
   readonly byTopic: Map<string, Set<number>>;
 }
@@ -41,7 +44,7 @@ export function assignUniformly(
       else others.push(share);
     }
   }
-  // Topics with few subscribers leave least choice.
+  // Assign the most constrained topics, those with the fewest subscribers, first.
   const topics = [...subscribers].toSorted(
     ([leftId, left], [rightId, right]) => left.length - right.length || (leftId < rightId ? -1 : 1),
   );
@@ -58,16 +61,16 @@ export function assignUniformly(
   );
 }
 
-/** Distributes the topic so that its subscribers are as level as they can be. Returns whether a partition has another reader now. */
+/** Balances one topic across its subscribers. Returns true if any partition got a new owner. */
 function level(topicId: string, sharers: readonly Share[], total: number): boolean {
   const wanted = quotas(topicId, sharers, total);
   const free = new Set(Array.from({ length: total }, (_, partition) => partition));
   for (const [at, share] of sharers.entries()) {
     const own = share.byTopic.get(topicId) ?? new Set<number>();
-    // Whoever has too many keeps the lowest, as with Kafka.
+    // As in Kafka, a member above its quota keeps its lowest partitions.
     let kept = 0;
     for (const partition of own) {
-      // Two have it when one was given it and the other is yet to hear of that.
+      // The input can list a partition under two members while it is being moved. Only the first keeps it.
       if (kept < (wanted[at] ?? 0) && free.delete(partition)) kept++;
       else {
         own.delete(partition);
@@ -86,7 +89,7 @@ function level(topicId: string, sharers: readonly Share[], total: number): boole
   return true;
 }
 
-/** How many partitions of the topic each is to have: all rise to one level, and what is left over stays where it is. */
+/** Computes each subscriber's partition count for the topic. The remainder goes to current owners first. */
 function quotas(topicId: string, sharers: readonly Share[], total: number): number[] {
   const own = sharers.map((share) => share.byTopic.get(topicId)?.size ?? 0);
   const ground = sharers.map((share, at) => share.load - (own[at] ?? 0));
@@ -94,7 +97,7 @@ function quotas(topicId: string, sharers: readonly Share[], total: number): numb
   let water = total;
   let among = 1;
   let height = sorted[0] ?? 0;
-  // Fills up to the next higher ground as long as there is water for it.
+  // Raise the level to the next higher base load while enough partitions remain.
   while (among < sorted.length && water >= ((sorted[among] ?? 0) - height) * among) {
     water -= ((sorted[among] ?? 0) - height) * among;
     height = sorted[among] ?? 0;

@@ -1,5 +1,6 @@
-// A classic group becomes a consumer group while it has members: the first member of the new protocol joins. The others stay members, with what they read, and
-// go on speaking the classic protocol (classic-members.ts); whoever waits in a rebalance is told to join again.
+// Online upgrade converts a non-empty classic group to a consumer group when the first consumer-protocol
+// member joins. Existing members keep their assignments and continue to use the classic protocol. Pending
+// JoinGroup and SyncGroup requests fail with REBALANCE_IN_PROGRESS.
 import type { Reply } from '../../coordinator-shard.ts';
 import { memberMetadata, type ClassicGroup } from '../classic-group.ts';
 import { CONSUMER_PROTOCOL_TYPE } from '../consumer-subscription.ts';
@@ -12,7 +13,7 @@ import { byTopicId, readAssignment, readSubscription } from './embedded-protocol
 import { metadataHash } from './subscriptions.ts';
 import type { TargetPartitions } from './member-partitions.ts';
 
-/** Makes the new group of the old one, or says why not. */
+/** Converts the classic group. Returns an error if it cannot be upgraded. */
 export function upgrade(transition: ConsumerTransition, classic: ClassicGroup): Refusal | undefined {
   const { groupId, settings } = transition;
   const problem = (why: string): Refusal =>

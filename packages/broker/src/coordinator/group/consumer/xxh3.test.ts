@@ -2,7 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { xxh3 } from './xxh3.ts';
 
-/** By the length of the input; what the reference implementation gives (xxhash 0.8). Each way of hashing has its shortest and its longest. */
+/**
+ * Hashes from the reference implementation (xxhash 0.8), by input length. They cover the boundaries of each
+ * code path.
+ */
 const HASHES: Readonly<Record<number, string>> = {
   4: '57648c318a7a307e',
   8: 'b0fb3e3c3f94990a',

@@ -1,8 +1,9 @@
-// XXH3 with 64 bits and no seed, as Kafka hashes topics with. In bigints, since it is asked for once for each change of a topic, and for 4 bytes and more.
+// Unseeded 64-bit XXH3, which Kafka uses for topic hashes. It runs only once per topic change, so it uses
+// bigints for simplicity. Inputs must be at least 4 bytes long.
 //
-//   4-8, 9-16       two reads that may overlap, mixed
-//   17-240          pairs of 16 bytes from both ends, each multiplied with a part of the secret
-//   more            eight sums over stripes of 64 bytes, scrambled after each 1024
+//   4-8, 9-16 bytes   two possibly overlapping reads, mixed
+//   17-240 bytes      16-byte pairs from both ends, each multiplied with part of the secret
+//   longer            eight accumulators over 64-byte stripes, scrambled every 1024 bytes
 import assert from 'node:assert/strict';
 
 const SECRET = Buffer.from(

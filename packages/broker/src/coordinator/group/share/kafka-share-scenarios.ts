@@ -1,10 +1,12 @@
-// Tells the stories of share-scenarios.ts to a real broker (kafka-member-stories.ts):
+// Runs the share group scenarios against a real broker:
 //
-//   node kafka-share-scenarios.ts HOST:PORT [part of a name]
+//   node kafka-share-scenarios.ts HOST:PORT [name filter]
 //
-// It needs SHARE_SCENARIO_SETTINGS times five:
-//   group.share.min.session.timeout.ms=1 group.share.session.timeout.ms=7500 group.share.min.heartbeat.interval.ms=1
-//   group.share.heartbeat.interval.ms=2500 group.share.assignment.interval.ms=0
+// The broker's config must be SHARE_SCENARIO_CONFIG multiplied by five:
+//
+//   group.share.min.session.timeout.ms=1 group.share.session.timeout.ms=7500
+//   group.share.min.heartbeat.interval.ms=1 group.share.heartbeat.interval.ms=2500
+//   group.share.assignment.interval.ms=0
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   alterShareGroupOffsetsRequest,
@@ -30,7 +32,7 @@ import { findCoordinator, tellMemberStories } from '../kafka-member-stories.ts';
 import { SHARE_SCENARIOS } from './share-scenarios.ts';
 import { ShareTranscript, type AnyShareCoordinator } from './share-transcript.ts';
 
-/** Until the share coordinator has begun with a topic. */
+/** How long to wait for the share coordinator to initialize a topic. */
 const QUIET_MS = 500;
 
 const [address = '127.0.0.1:9092', part = ''] = process.argv.slice(2);
@@ -47,7 +49,7 @@ const coordinator: AnyShareCoordinator = {
   offsetCommit: over(offsetCommitRequest, offsetCommitResponse),
   offsetFetch: over(offsetFetchRequest, offsetFetchResponse),
 };
-/** The first group of a share coordinator waits for seconds until there is the topic with its state. */
+/** Triggers creation of the share state topic, which would delay the first group by several seconds. */
 async function warmUp(): Promise<void> {
   await findCoordinator(over);
   let memberEpoch = 0;

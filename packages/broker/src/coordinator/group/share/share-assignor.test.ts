@@ -26,7 +26,7 @@ test('partitions have as many readers as members can give them, every member som
       fc.nat(9),
       (few, many, t, u) => {
         let assigned = assignShares(members(few), partitionsOf(t + 1, u));
-        // Others come or go: what was assigned before must not be in the way.
+        // Reassign with another member count, starting from the first assignment.
         assigned = assignShares(members(many, assigned), partitionsOf(t + 1, u));
         const sizes = [...assigned.values()].map(countPartitions);
         const places = t + 1 + u;

@@ -1,5 +1,7 @@
-// Who of a share group reads which partitions, as Kafka's `simple` assignor has it: every partition has as many readers as another, of which there are several where there
-// are more members than partitions, and members read equally many. What a member has it keeps as far as that allows.
+// The `simple` assignor for share groups, as in Kafka.
+//
+// Every partition gets the same number of members, which is more than one if there are more members than
+// partitions. Members get equal numbers of partitions and keep existing assignments where possible.
 import { DeadlineQueue } from '../../deadline-queue.ts';
 import type { TargetPartitions } from '../consumer/member-partitions.ts';
 
@@ -25,7 +27,7 @@ export function assignShares(
   const readersOf = Math.ceil(members.length / Math.max(1, places.length));
   const placesOf = Math.ceil((places.length * readersOf) / Math.max(1, members.length));
   const assigned = new Map(members.map(({ memberId }) => [memberId, new Map<string, Set<number>>()]));
-  /** Members by how many partitions they read. */
+  /** A min-heap of members by their number of partitions. */
   const sizes = new DeadlineQueue<ShareSubscriber>();
   for (const member of members) sizes.set(member, 0);
   const sizeOf = (member: ShareSubscriber): number => sizes.get(member) ?? 0;
@@ -56,7 +58,7 @@ export function assignShares(
     return least !== undefined;
   };
   for (const place of places) while (place.readers < readersOf && giveToLeastBusy(place));
-  // The others have kept all, or read other topics: somebody may have nothing yet.
+  // A member can still be empty, because the others kept all partitions or subscriptions differ.
   for (const member of members.filter((one) => sizeOf(one) === 0)) {
     let least: Place | undefined;
     for (const place of places)

@@ -1,4 +1,4 @@
-// Requests and timers of share groups as decisions on the state of their shard; what becomes of a group is in share-membership.ts.
+// Turns share group requests and timeouts into decisions on the shard's state.
 import type { DecisionContext } from '../../coordinator-shard.ts';
 import { isRefusal, refused, type Refusal } from '../consumer/consumer-answer.ts';
 import type { TimerStart } from '../consumer/member-timers.ts';
@@ -75,7 +75,7 @@ export function decideShareHeartbeat(
   const joined = heartbeat(before ?? newShareGroup(groupId), request, worldOf(state, context, groupId));
   if (isRefusal(joined)) return answer(context, joined);
   const { member, assigned, unbegun } = joined;
-  // Written down first: whoever deletes the group knows of them then.
+  // Persist the partitions before initializing them, so that deleting the group also deletes their state.
   const isNew = withoutTopics(unbegun, joined.group.initializing).size > 0;
   const after = isNew
     ? { ...joined.group, initializing: withTopics(joined.group.initializing, unbegun) }
@@ -104,11 +104,11 @@ function refusalOfNew(state: GroupState, groupId: string, joins: boolean): Refus
     : refused('GROUP_MAX_SIZE_REACHED', 'The coordinator has no room for another group.');
 }
 
-/** The group, which is no share group, is of another kind. */
+/** Whether the ID belongs to another group type. Call it only for IDs that are not share groups. */
 export const isOther = (state: GroupState, groupId: string): boolean =>
   state.group(groupId) !== undefined || state.isOfNewKind(groupId);
 
-/** The share coordinator has begun with the partitions: they may be assigned. */
+/** Marks partitions as initialized by the share coordinator, which makes them assignable. */
 export function decideBegun(
   state: GroupState,
   context: DecisionContext,
@@ -138,7 +138,7 @@ export function decideShareLeave(
   return decided(context, { groupId, before, after }, undefined);
 }
 
-/** Members of whom nothing was heard. */
+/** Removes the members whose sessions have expired. */
 export function expireShareMembers(
   state: GroupState,
   context: DecisionContext,
@@ -163,7 +163,10 @@ export function expireShareMembers(
   return { records, changes: [change], replies: [] };
 }
 
-/** The topics of a group without members are being forgotten; all of them where none are named. Answers a refusal, or what there is to be forgotten. */
+/**
+ * Marks topics of an empty group as being deleted, or all topics if `topicIds` is undefined. Responds with
+ * the affected partitions or an error.
+ */
 export function decideForgetting(
   state: GroupState,
   context: DecisionContext,
@@ -186,7 +189,7 @@ export function decideForgetting(
   return decided(context, { groupId, before, after }, gone);
 }
 
-/** The share coordinator has forgotten them. */
+/** Records that the share coordinator has deleted the topics' state. */
 export function decideForgotten(
   state: GroupState,
   context: DecisionContext,
@@ -200,7 +203,10 @@ export function decideForgotten(
   return decided(context, { groupId, before, after: { ...before, deleting } }, undefined);
 }
 
-/** A group without members is to begin elsewhere, or at all: answers the state epoch for that, or a refusal. */
+/**
+ * Prepares to reset the start offsets of an empty or new group. Responds with the new state epoch or an
+ * error.
+ */
 export function decideNewStart(state: GroupState, context: DecisionContext, groupId: string): GroupDecision {
   const before = state.shares.get(groupId);
   const refusal = before === undefined ? refusalOfNew(state, groupId, true) : undefined;

@@ -1,12 +1,12 @@
-// The records of share groups in `__consumer_offsets`, in Kafka's own layouts.
+// The share group records of `__consumer_offsets`. They use Kafka's formats, version 0.
 //
-//   key    type int16 | group | ...     value   version int16 | ...                             written as v0
-//   10     group, member                ShareGroupMemberMetadataValue                           who it is
-//   11     group                        ShareGroupMetadataValue                                 the group epoch
-//   12     group                        ShareGroupTargetAssignmentMetadataValue                 the assignment epoch
-//   13     group, member                ShareGroupTargetAssignmentMemberValue                   what it is to read
-//   14     group, member                ShareGroupCurrentMemberAssignmentValue                  what it has been told to read
-//   15     group                        ShareGroupStatePartitionMetadataValue                   the partitions that it has begun with
+//   type   key fields      value                                      contents
+//   10     group, member   ShareGroupMemberMetadataValue              member metadata
+//   11     group           ShareGroupMetadataValue                    group epoch
+//   12     group           ShareGroupTargetAssignmentMetadataValue    assignment epoch
+//   13     group, member   ShareGroupTargetAssignmentMemberValue      target assignment
+//   14     group, member   ShareGroupCurrentMemberAssignmentValue     current assignment
+//   15     group           ShareGroupStatePartitionMetadataValue      initialized partitions
 import {
   newShareGroupCurrentMemberAssignmentValue,
   shareGroupCurrentMemberAssignmentKey,
@@ -48,7 +48,7 @@ import type { TargetPartitions } from '../consumer/member-partitions.ts';
 import { GroupFormat, part, targetEpochPart, type Target } from '../group-format.ts';
 import { newShareGroup, type ShareGroup, type SharedTopics, type ShareMember } from './share-group.ts';
 
-/** `STABLE`: members of share groups have no others. */
+/** The only state that share group members have. */
 const STABLE = 0;
 
 export const SHARE_GROUP_FORMAT = new GroupFormat<ShareMember, ShareGroup>({

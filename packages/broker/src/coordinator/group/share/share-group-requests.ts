@@ -1,10 +1,8 @@
-// The requests of share groups' members, and of who looks at them, from the wire to a decision and back: ShareGroupHeartbeat, ShareGroupDescribe.
+// Handles ShareGroupHeartbeat, ShareGroupDescribe and the admin requests for share group offsets.
 //
-//   heartbeat --> decision --> partitions that the group has not begun with? --> share coordinator: begin --> decision: begun --> heartbeat once more
-//                     |                                                                                                          |
-//                     +--------------- none: answered --------------------------------------------------------------------------+
-//
-// So a member that joins is told what to read at once, and not with its second heartbeat.
+// If a heartbeat finds uninitialized partitions, the handler initializes them at the share coordinator,
+// records that, and repeats the heartbeat before it responds. A joining member therefore gets its assignment
+// in the first response.
 import { ErrorCode, type ErrorName } from '@moldau/protocol/generated/errors.ts';
 import {
   newDescribedGroup,
@@ -93,7 +91,10 @@ async function placeOf(
   return isRefusal(again) ? again : { ...again, assigned: again.assigned ?? place.assigned };
 }
 
-/** Returns those that the share coordinator has begun with; others are tried again with the next heartbeat. */
+/**
+ * Returns the partitions that the share coordinator initialized. The others are retried on the next
+ * heartbeat.
+ */
 async function begin(
   states: ShareStates,
   groupId: string,
@@ -113,7 +114,7 @@ async function begin(
   return begun;
 }
 
-/** What no group could make sense of. */
+/** Validates the fields that do not depend on the group's state. */
 function problemOf(message: ShareGroupHeartbeatRequest): Refusal | undefined {
   const { groupId, memberId, memberEpoch, rackId, subscribedTopicNames } = message;
   const invalid = (text: string): Refusal => refused('INVALID_REQUEST', text);
@@ -175,7 +176,7 @@ function describe(state: GroupState, groupId: string): DescribedGroup {
         clientHost: member.clientHost,
         subscribedTopicNames: [...subscribedTopics],
         assignment: {
-          // Topics that are gone are left out.
+          // Omit deleted topics.
           topicPartitions: partitionsOf(assigned).flatMap((one, at) => {
             const topicName = state.topics.topicName([...assigned.keys()][at] ?? '');
             return topicName === undefined ? [] : [{ ...one, topicName }];

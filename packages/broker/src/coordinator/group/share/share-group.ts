@@ -1,11 +1,11 @@
-// A share group (KIP-932), as an immutable value: who its members are, and which partitions each of them reads. Several may read the same: which records are
-// whose is decided at the leader of the partition.
+// The immutable state of a share group (KIP-932): its members and their assignments. Several members can
+// consume the same partition. The partition leader decides which member gets which records.
 //
-//   a member joins, leaves, subscribes otherwise; topics change; partitions were begun with    -> group epoch + 1
-//   partitions are assigned anew                                                               -> assignment epoch = group epoch
-//   each member has that with its next heartbeat: nobody has to let go first                   -> member epoch = assignment epoch
+//   members, subscriptions or topics change, or partitions are initialized   -> group epoch + 1
+//   the coordinator computes a new assignment                 -> assignment epoch = group epoch
+//   a member's next heartbeat (there is no revocation step)   -> member epoch = assignment epoch
 //
-// Must stay true: only partitions that the group has begun with (their state is at the share coordinator) are assigned.
+// Invariant: a partition is assigned only after the share coordinator has initialized its state.
 import type { TargetPartitions } from '../consumer/member-partitions.ts';
 import { NEW_MEMBER_GROUP, type MemberGroup } from '../member-group.ts';
 
@@ -14,25 +14,25 @@ export interface ShareMember {
   readonly rackId: string | null;
   readonly clientId: string;
   readonly clientHost: string;
-  /** Each once, in alphabetical order. */
+  /** Sorted and without duplicates. */
   readonly subscribedTopics: readonly string[];
   readonly memberEpoch: number;
-  /** The epoch before, which the member may still believe to have when an answer got lost. */
+  /** The member may still send this epoch if a response was lost. */
   readonly previousMemberEpoch: number;
   readonly assigned: TargetPartitions;
 }
 
-/** Partitions of a topic, by the topic's id. */
+/** Topic names and partitions, by topic ID. */
 export type SharedTopics = ReadonlyMap<
   string,
   { readonly name: string; readonly partitions: ReadonlySet<number> }
 >;
 
 export interface ShareGroup extends MemberGroup<ShareMember> {
-  /** The share coordinator has been asked to begin with them, and may have done so. */
+  /** Partitions whose initialization was requested. The share coordinator may already have state for them. */
   readonly initializing: SharedTopics;
   readonly initialized: SharedTopics;
-  /** By id: their state is being deleted. */
+  /** The names of the topics whose state is being deleted, by topic ID. */
   readonly deleting: ReadonlyMap<string, string>;
 }
 

@@ -1,4 +1,3 @@
-// All share groups of one partition of `__consumer_offsets`, and the settings that hold for them.
 import type { UndoLog } from '../../undo-log.ts';
 import { partitionBytes } from '../consumer/consumer-memory.ts';
 import type { TimerStart } from '../consumer/member-timers.ts';
@@ -7,10 +6,10 @@ import { textBytes } from '../member-memory.ts';
 import type { ShareGroup, ShareMember } from './share-group.ts';
 import { SHARE_GROUP_FORMAT } from './share-group-records.ts';
 
-/** `group.share.*` */
+/** The coordinator's `group.share.*` config. */
 export interface ShareGroupSettings {
   readonly maxSize: number;
-  /** Those of one group, as they are now. */
+  /** Returns a group's current config, including its `GROUP` config overrides. */
   of(groupId: string): {
     readonly sessionTimeoutMs: number;
     readonly heartbeatIntervalMs: number;
@@ -40,7 +39,7 @@ export const newShareGroups = (undo: UndoLog): ShareGroups =>
     return bytes;
   });
 
-/** What runs for a member whose time is not known. */
+/** Returns a function that creates the timers of a loaded or restored member. */
 export const shareTimersOf =
   (settings: ShareGroupSettings) =>
   (groupId: string, { memberId }: ShareMember): readonly TimerStart[] => [

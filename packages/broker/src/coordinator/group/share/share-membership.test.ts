@@ -1,4 +1,5 @@
-// A share group may have a thousand members that all beat: whoever says nothing new costs nothing, and misses nothing.
+// A share group can have a thousand members, so an unchanged heartbeat must be cheap and still notice topic
+// changes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TopicCatalog } from '../commit-partitions.ts';

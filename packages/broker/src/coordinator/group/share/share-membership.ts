@@ -1,4 +1,4 @@
-// What a heartbeat of a share group's member, its leaving or its silence makes of the group. Pure: from a group to the next.
+// Pure functions that compute a share group's next state after a heartbeat, a leave or a session expiry.
 import { groupHash } from '../consumer/topic-hash.ts';
 import { refused, type Refusal } from '../consumer/consumer-answer.ts';
 import { sameTopics } from '../consumer/consumer-member.ts';
@@ -16,16 +16,16 @@ import type { ShareGroup, SharedTopics, ShareMember } from './share-group.ts';
 
 export interface ShareHeartbeat {
   readonly memberId: string;
-  /** 0: it joins. */
+  /** 0 when the member joins. */
   readonly memberEpoch: number;
   readonly rackId: string | undefined;
   readonly clientId: string;
   readonly clientHost: string;
-  /** Undefined: as before. */
+  /** Undefined if unchanged. */
   readonly subscribedTopics: readonly string[] | undefined;
 }
 
-/** What the group has to know of the world. */
+/** The inputs of a share group update other than the group itself. */
 export interface ShareWorld {
   readonly nowMs: number;
   readonly topics: TopicCatalog;
@@ -37,14 +37,15 @@ export interface ShareWorld {
 export interface Joined {
   readonly group: ShareGroup;
   readonly member: ShareMember;
-  /** Undefined: it reads what it read. */
+  /** Undefined if the assignment is unchanged. */
   readonly assigned: TargetPartitions | undefined;
-  /** The group has to begin with them before anybody can read them. */
+  /** Subscribed partitions that must be initialized before they can be assigned. */
   readonly unbegun: SharedTopics;
 }
 
 /**
- * Groups that had nothing to do when topics were as in this version. There may be a thousand members: one that says nothing new then costs no look at the others.
+ * The topic metadata version at which each group was last found up to date. It lets an unchanged heartbeat
+ * skip the scan of the other members, of which there may be a thousand.
  */
 const SETTLED = new WeakMap<ShareGroup, object>();
 
@@ -137,7 +138,7 @@ function problemOf(
   return fencedEpoch('share', claimed, memberEpoch, previousMemberEpoch);
 }
 
-/** Members are gone: what they read is for others. */
+/** Removes members, so that their partitions are reassigned. */
 export function without(group: ShareGroup, memberIds: readonly string[], { topics }: ShareWorld): ShareGroup {
   const left = withoutMembers(group, memberIds);
   return { ...left, metadataHash: hashOf(left, topics) };
@@ -158,7 +159,7 @@ function hashOf(group: ShareGroup, topics: TopicCatalog): bigint {
   return groupHash(hashes);
 }
 
-/** The next group epoch, where there is a reason for one. */
+/** Bumps the group epoch if a subscription or topic changed, or if an initialized partition is unassigned. */
 function withEpoch(group: ShareGroup, subscriptionChanged: boolean, { topics }: ShareWorld): ShareGroup {
   const metadataHash = hashOf(group, topics);
   const isCurrent = group.groupEpoch === group.assignmentEpoch;
@@ -169,7 +170,7 @@ function withEpoch(group: ShareGroup, subscriptionChanged: boolean, { topics }: 
   return hasNews ? { ...group, metadataHash, groupEpoch: group.groupEpoch + 1 } : group;
 }
 
-/** The partitions of topics subscribed to that the group has begun with. */
+/** Returns the initialized partitions of the subscribed topics. */
 function assignableOf(group: ShareGroup, topics: TopicCatalog): Map<string, ReadonlySet<number>> {
   const assignable = new Map<string, ReadonlySet<number>>();
   for (const name of subscribedNames(group)) {
@@ -189,7 +190,10 @@ function isAllAssigned(group: ShareGroup, topics: TopicCatalog): boolean {
   return true;
 }
 
-/** Assigns anew where the group epoch has moved on, but not too often, unless there is something that nobody reads. */
+/**
+ * Computes a new assignment if the group epoch has advanced. Respects the assignment interval unless a
+ * partition is unassigned.
+ */
 function assigned(group: ShareGroup, { nowMs, topics, assignmentIntervalMs }: ShareWorld): ShareGroup {
   if (group.assignmentEpoch === group.groupEpoch) return group;
   const isTooSoon = group.assignedAtMs !== 0 && nowMs < group.assignedAtMs + assignmentIntervalMs;
@@ -203,7 +207,7 @@ function assigned(group: ShareGroup, { nowMs, topics, assignmentIntervalMs }: Sh
   return { ...group, targets, assignmentEpoch: group.groupEpoch, assignedAtMs: nowMs };
 }
 
-/** Without what the group knows of topics that are deleted. */
+/** Drops deleted topics from the initializing and initialized sets. */
 function withoutDeleted(group: ShareGroup, topics: TopicCatalog): ShareGroup {
   const isThere = ([id]: readonly [string, unknown]): boolean => topics.topicName(id) !== undefined;
   const { initialized, initializing } = group;

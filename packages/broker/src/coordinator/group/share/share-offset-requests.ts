@@ -1,4 +1,4 @@
-// What administrators ask about the offsets of share groups: where each partition begins, that it is to begin elsewhere, that topics are forgotten.
+// Handles DescribeShareGroupOffsets, AlterShareGroupOffsets and DeleteShareGroupOffsets.
 import {
   newAlterShareGroupOffsetsResponse,
   type AlterShareGroupOffsetsRequest,
@@ -61,7 +61,8 @@ async function describeGroup(
   let group: ShareGroup | undefined;
   try {
     group = await shards.decide(groupId, (state, context) => {
-      // A group that nobody knows is one that has not begun; what another kind of group has of topics that are named is nothing, too.
+      // Treat an unknown group as one without state. Do the same for another group type if the request names
+      // topics.
       const unknown = asked === null && isOther(state, groupId) ? undefined : newShareGroup(groupId);
       return answered(context, state.shares.get(groupId) ?? unknown);
     });
@@ -180,7 +181,10 @@ export async function handleDeleteShareGroupOffsets(
   return newDeleteShareGroupOffsetsResponse({ responses });
 }
 
-/** Forgets topics of a group without members, all of them where none are named. Returns what became of each that the group knew. */
+/**
+ * Deletes the share state of an empty group's topics, or of all topics if `topicIds` is undefined. Returns
+ * the result for each topic that the group had state for.
+ */
 export async function forget(
   shards: GroupShards,
   states: ShareStates,
@@ -209,7 +213,7 @@ export async function forget(
   return noted ?? outcomes;
 }
 
-/** What a coordinator without an answer says, as a refusal. */
+/** Converts a CoordinatorError from `submit` to a GroupError. */
 async function outcome<Answer>(ask: () => Promise<Answer>): Promise<Answer | Refusal> {
   try {
     return await ask();

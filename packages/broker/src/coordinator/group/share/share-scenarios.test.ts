@@ -1,4 +1,4 @@
-// The stories of share groups, told by our coordinator.
+// Compares the share group scenarios with their golden file.
 import { testStories } from '../../golden-stories.ts';
 import { CoordinatorWorld } from '../coordinator-world.ts';
 import { DEFAULT_SHARE_GROUP_SETTINGS } from './share-groups.ts';

@@ -1,8 +1,9 @@
-// Stories of share groups. How they come out is in share-scenarios.golden.txt; a real Kafka 4.3.1 tells the same (kafka-share-scenarios.ts).
+// Share group scenarios. The golden file holds the expected transcripts, which Apache Kafka 4.3.1 also
+// produces.
 import { silentMembers } from '../member-scenarios.ts';
 import type { ShareTranscript } from './share-transcript.ts';
 
-/** Small, so that a real process can be waited for. */
+/** Short timeouts, so that the scenarios also run quickly against a real broker. */
 export const SHARE_SCENARIO_SETTINGS = {
   sessionTimeoutMs: 1_500,
   heartbeatIntervalMs: 500,

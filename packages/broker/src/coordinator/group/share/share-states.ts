@@ -1,29 +1,30 @@
-// What the group coordinator asks of others for share groups: that the share coordinator begins with partitions, forgets them, or says where they are.
+// The interface through which the group coordinator initializes, deletes and reads share partition state. It
+// corresponds to Kafka's Persister.
 import type { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import type { SharePartitionId } from '../../share/share-records.ts';
 
 export interface ShareBeginning extends SharePartitionId {
-  /** Grows whenever a group begins with the partition anew. */
+  /** Increases each time the group initializes the partition. */
   readonly stateEpoch: number;
-  /** -1: as the group's `share.auto.offset.reset` says. */
+  /** -1 means that the group's `share.auto.offset.reset` applies. */
   readonly startOffset: number;
 }
 
 export interface ShareSummary {
   readonly errorCode: ErrorCode;
   readonly stateEpoch: number;
-  /** -1: nobody has read it yet. */
+  /** -1 if the group has not fetched from the partition yet. */
   readonly startOffset: number;
   readonly leaderEpoch: number;
-  /** Records from there on that are done. */
+  /** The number of records after `startOffset` whose delivery is complete. */
   readonly deliveryCompleteCount: number;
 }
 
-/** None of them rejects: what cannot be reached in time is an error code. */
+/** The methods never reject. A timeout is returned as an error code. */
 export interface ShareStates {
   begin(beginning: ShareBeginning): Promise<ErrorCode>;
   forget(id: SharePartitionId): Promise<ErrorCode>;
   summarize(id: SharePartitionId): Promise<ShareSummary>;
-  /** The end of the partition's log; undefined: nobody says so now. */
+  /** Returns the partition's end offset, or undefined if it is currently unavailable. */
   endOffsetOf(topicId: string, partition: number): Promise<number | undefined>;
 }

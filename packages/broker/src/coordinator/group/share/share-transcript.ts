@@ -1,13 +1,13 @@
-// What happens in a share group (KIP-932), written down line by line:
+// Sends share group (KIP-932) requests and records them, with their responses, as a transcript:
 //
-//   a joins orders                           what is sent, by whom
-//     a: epoch 3, reads 3 of orders          what is answered
-//   a beats
+//   a joins orders                           a request
+//     a: epoch 3, reads 3 of orders          its response
+//   a beats                                  a heartbeat
 //     a: epoch 3
 //
-// Which partitions a member reads follows from hashes in Kafka: how many it reads is written down.
-// Kafka tells a member what it reads with its second heartbeat, once the group has begun with the topics. So whoever subscribes beats twice here; what comes of both
-// is written down.
+// Only partition counts are recorded, because Kafka chooses the partitions by hash. Kafka sends the
+// assignment in the second heartbeat, after it has initialized the topics. A subscription therefore sends two
+// heartbeats and records their combined result.
 import {
   newAlterShareGroupOffsetsRequest,
   newAlterShareGroupOffsetsRequestPartition,
@@ -49,7 +49,7 @@ export class ShareTranscript extends MemberTranscript<AnyShareCoordinator> {
     return this.#told.get(name);
   }
 
-  /** @param topics separated by commas */
+  /** @param topics comma-separated topic names */
   async join(name: string, topics = 'orders'): Promise<void> {
     await this.#subscribe(`${name} joins ${topics}`, name, topics, 0);
   }
@@ -71,7 +71,7 @@ export class ShareTranscript extends MemberTranscript<AnyShareCoordinator> {
     );
   }
 
-  /** An administrator has the group begin elsewhere with `orders`: refused while it has members. */
+  /** Resets the start offset of `orders-0`. The coordinator rejects this while the group has members. */
   async alterOffsets(startOffset: number): Promise<void> {
     const partitions = [newAlterShareGroupOffsetsRequestPartition({ partitionIndex: 0, startOffset })];
     const topics = [newAlterShareGroupOffsetsRequestTopic({ topicName: 'orders', partitions })];

@@ -1,4 +1,4 @@
-// What a program's topology is beside the topics that there are. Kafka's words where it has any.
+// Tests resolving a topology against the existing topics. Messages match Kafka's where Kafka has one.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
@@ -17,7 +17,7 @@ const joined = (sourceTopics: number[], repartitionSourceTopics: number[]) => [
   newCopartitionGroup({ sourceTopics, repartitionSourceTopics }),
 ];
 
-/** Tasks by subtopology and the topics to be made, or what is wrong. */
+/** Describes the tasks per subtopology and the topics to create, or the error. */
 function outcome(subtopologies: Subtopology[], topics: Readonly<Record<string, number>>): string {
   const catalog = {
     version: {},

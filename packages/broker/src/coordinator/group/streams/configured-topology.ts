@@ -1,4 +1,5 @@
-// A topology beside the topics that there are: how many tasks each subtopology has, and which topics the broker has to make for it first.
+// Resolves a Kafka Streams topology against the existing topics. Determines the number of tasks per
+// subtopology and the internal topics that must be created.
 import type { Refusal } from '../consumer/consumer-answer.ts';
 import { groupHash } from '../consumer/topic-hash.ts';
 import type { TopicCatalog } from '../commit-partitions.ts';
@@ -6,37 +7,40 @@ import type { Topology } from './streams-group.ts';
 import { status, type Status } from './streams-status.ts';
 import { largest, partitionsOfTopics } from './topic-partitions.ts';
 
-/** A topic that the program needs and the broker makes. */
+/** A repartition or changelog topic, which the broker creates for the application. */
 export interface InternalTopic {
   readonly name: string;
   readonly partitions: number;
-  /** 0: the broker's default. */
+  /** 0 selects the broker's default. */
   readonly replicationFactor: number;
   readonly topicConfigs: readonly { readonly key: string; readonly value: string }[];
 }
 
 export interface Subtopology {
   readonly tasks: number;
-  /** It keeps state: a standby makes sense. */
+  /** Only stateful subtopologies get standby tasks. */
   readonly isStateful: boolean;
 }
 
 export interface ConfiguredTopology {
-  /** Stands for all topics that the topology needs, as they are. */
+  /** Hash of the metadata of all topics that the topology uses. */
   readonly metadataHash: bigint;
-  /** By id, in alphabetical order; undefined while topics do not fit. */
+  /** Sorted by subtopology ID. Undefined if source topics are missing or partition counts conflict. */
   readonly subtopologies: ReadonlyMap<string, Subtopology> | undefined;
-  /** Of the topics that are read, and those that the broker makes. */
+  /** Partition counts of the source topics and internal topics. */
   readonly partitions: ReadonlyMap<string, number>;
   readonly missing: readonly InternalTopic[];
-  /** Why nothing can be assigned. */
+  /** Set if tasks cannot be assigned yet. */
   readonly problem: Status | undefined;
 }
 
-/** Of a group. Giving them to members keeps all others waiting, and records have to hold them. */
+/**
+ * Maximum number of tasks per group. Assignment blocks the event loop, and the result must fit in the group's
+ * records.
+ */
 const MAX_TASKS = 20_000;
 
-/** Asked for with every heartbeat, worked out when there may be other topics. */
+/** Every heartbeat needs the result, so it is cached until the topic metadata changes. */
 const KNOWN = new WeakMap<Topology, { readonly version: object; readonly configured: Configured }>();
 
 type Configured = ConfiguredTopology | Refusal;
@@ -105,7 +109,7 @@ function configure(topology: Topology, topics: TopicCatalog): Configured {
   };
 }
 
-/** Each once, however many subtopologies name it. */
+/** Returns the distinct internal topics. */
 const internalTopicsOf = ({ subtopologies }: Topology): Iterable<InternalTopic> =>
   new Map(
     subtopologies

@@ -1,12 +1,15 @@
-// Tells the stories of streams-scenarios.ts to a real broker (kafka-member-stories.ts):
+// Runs the streams group scenarios against a real broker:
 //
-//   node kafka-streams-scenarios.ts HOST:PORT [part of a name]
+//   node kafka-streams-scenarios.ts HOST:PORT [name filter]
 //
-// It needs STREAMS_SCENARIO_SETTINGS, times five where they are times:
-//   group.streams.min.session.timeout.ms=1 group.streams.session.timeout.ms=7500 group.streams.min.heartbeat.interval.ms=1
-//   group.streams.heartbeat.interval.ms=2500 group.streams.assignment.interval.ms=0 group.streams.initial.rebalance.delay.ms=0
+// The broker's config must be STREAMS_SCENARIO_CONFIG with all durations multiplied by five:
+//
+//   group.streams.min.session.timeout.ms=1 group.streams.session.timeout.ms=7500
+//   group.streams.min.heartbeat.interval.ms=1 group.streams.heartbeat.interval.ms=2500
+//   group.streams.assignment.interval.ms=0 group.streams.initial.rebalance.delay.ms=0
 //   group.streams.num.standby.replicas=1
-//   group.streams.topology.description.plugin.class=org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin
+//   group.streams.topology.description.plugin.class=
+//     org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin
 import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/generated/offset-commit.ts';
 import { offsetFetchRequest, offsetFetchResponse } from '@moldau/protocol/generated/offset-fetch.ts';
 import {
@@ -26,7 +29,7 @@ import { tellMemberStories } from '../kafka-member-stories.ts';
 import { STREAMS_SCENARIOS } from './streams-scenarios.ts';
 import { StreamsTranscript, type AnyStreamsCoordinator } from './streams-transcript.ts';
 
-/** Until topics that Kafka makes for a member are there. */
+/** How long to wait for Kafka to create internal topics. */
 const QUIET_MS = 200;
 
 const [address = '127.0.0.1:9092', part = ''] = process.argv.slice(2);

@@ -32,7 +32,7 @@ export function staticMember(
       );
 }
 
-/** Hands the tasks of the instance's previous member, if there is one, to the joining member. */
+/** Transfers the tasks of the instance's previous member, if any, to the joining member. */
 export function withRejoinedInstance(
   group: StreamsGroup,
   memberId: string,

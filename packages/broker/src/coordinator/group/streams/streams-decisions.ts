@@ -1,4 +1,4 @@
-// Requests and timers of streams groups as decisions on the state of their shard; what becomes of a group is in streams-membership.ts.
+// Turns streams group requests and timeouts into decisions on the shard's state.
 import type { DecisionContext } from '../../coordinator-shard.ts';
 import { isRefusal, refused, type Refusal } from '../consumer/consumer-answer.ts';
 import { AWAY_EPOCH } from '../consumer/consumer-member.ts';
@@ -31,16 +31,16 @@ export interface StreamsPlace {
   /** Whether the member should upload the topology description. */
   readonly requestsDescription: boolean;
   readonly statuses: readonly Status[];
-  /** Undefined: as before. */
+  /** Undefined if unchanged. */
   readonly assigned: StreamsMember['assigned'] | undefined;
   readonly endpointEpoch: number;
-  /** Undefined: the member knows. */
+  /** Undefined if the member already has the current endpoints. */
   readonly endpoints: readonly EndpointTasks[] | undefined;
-  /** To be made, before anything can be assigned. */
+  /** Internal topics that must be created before tasks can be assigned. */
   readonly missing: readonly InternalTopic[];
 }
 
-/** Named as the timer of no member: it is the group's. */
+/** The member ID under which group-level timers are stored. */
 const GROUP = '';
 
 function worldOf(
@@ -135,7 +135,7 @@ export function decideStreamsHeartbeat(
     missing: topology.missing,
   };
   const decision = decided(context, before, group, timers);
-  // A classic group that everyone has left goes on as this one; its committed offsets stay.
+  // Replace the empty classic group. Its committed offsets are retained.
   const records =
     state.group(groupId) === undefined ? decision.records : [groupTombstone(groupId), ...decision.records];
   return { ...decision, records, replies: [{ to: context.reply, answer: place }] };
@@ -175,7 +175,10 @@ export function decideStreamsLeave(
   return { ...decided(context, before, after), replies: [{ to: context.reply, answer: undefined }] };
 }
 
-/** Members of whom nothing was heard, or who do not let go; and the end of the time in which the first members wait for others. */
+/**
+ * Removes members whose session or revocation timers have expired. Assigns tasks when the initial rebalance
+ * delay ends.
+ */
 export function expireStreamsTimers(
   state: GroupState,
   context: DecisionContext,
@@ -200,7 +203,7 @@ export function expireStreamsTimers(
     const assigned = isRefusal(configured)
       ? after
       : withTarget(after, configured, worldOf(state, context, groupId, false));
-    // Otherwise the next heartbeat asks again, and is told.
+    // If the assignment exceeds the memory limit, the next heartbeat retries it and gets the error.
     if (state.hasRoomFor(state.streams.growthTo(assigned))) after = assigned;
   }
   return { ...decided(context, before, after, [], true), replies: [] };

@@ -1,4 +1,4 @@
-// StreamsGroupDescribe: the topology of streams groups, their members, and which tasks these have.
+// StreamsGroupDescribe returns the topology, members and task assignments of streams groups.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newDescribedGroup,
@@ -58,7 +58,9 @@ function describe(state: GroupState, groupId: string, withDescription: boolean):
   });
 }
 
-/** With the numbers of partitions that the program leaves to the broker, once the group has found all topics there. */
+/**
+ * Once the topology is validated, includes the partition counts that the broker computed for internal topics.
+ */
 function describeTopology(
   topology: Topology,
   { validatedTopologyEpoch }: StreamsGroup,

@@ -1,4 +1,5 @@
-// Where the state of which partitions can be asked for (interactive queries): members that say where they answer are told of each other with their heartbeats.
+// Maps members' endpoints to the partitions that they host, for interactive queries. Heartbeat responses
+// distribute this mapping to all members.
 import type { ConfiguredTopology } from './configured-topology.ts';
 import type { Endpoint, StreamsGroup, StreamsMember } from './streams-group.ts';
 import { readTaskKey, type TaskRole } from './tasks.ts';
@@ -25,7 +26,7 @@ export function endpointsOf(group: StreamsGroup, configured: ConfiguredTopology)
   }));
 }
 
-/** @param topicsRead by subtopology */
+/** @param topicsRead the input topics, by subtopology ID */
 function partitionsRead(
   topicsRead: ReadonlyMap<string, readonly string[]>,
   { partitions }: ConfiguredTopology,
@@ -37,7 +38,7 @@ function partitionsRead(
     if (role !== wanted) return [];
     const inOrder = [...tasks.keys()].toSorted((a, b) => a - b);
     return (topicsRead.get(subtopologyId) ?? []).map((topic) => {
-      // Smaller topics have nothing for the last tasks.
+      // A topic with fewer partitions has none for the highest tasks.
       const count = partitions.get(topic) ?? 0;
       const end = inOrder.findIndex((task) => task >= count);
       return { topic, partitions: inOrder.slice(0, end < 0 ? undefined : end) };

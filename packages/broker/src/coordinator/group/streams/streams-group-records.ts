@@ -1,12 +1,12 @@
-// The records of streams groups in `__consumer_offsets`, in Kafka's own layouts.
+// The streams group records of `__consumer_offsets`. They use Kafka's formats, version 0.
 //
-//   key    type int16 | group | ...     value   version int16 | ...                             written as v0
-//   17     group                        StreamsGroupMetadataValue                               the group epoch, and what it was decided with
-//   19     group, member                StreamsGroupMemberMetadataValue                         who it is
-//   20     group                        StreamsGroupTargetAssignmentMetadataValue               the assignment epoch
-//   21     group, member                StreamsGroupTargetAssignmentMemberValue                 the tasks that it is to have
-//   22     group, member                StreamsGroupCurrentMemberAssignmentValue                the tasks that it has been told to have
-//   23     group                        StreamsGroupTopologyValue                               the topology
+//   type   key fields      value                                        contents
+//   17     group           StreamsGroupMetadataValue                    group epoch and assignment configs
+//   19     group, member   StreamsGroupMemberMetadataValue              member metadata
+//   20     group           StreamsGroupTargetAssignmentMetadataValue    assignment epoch
+//   21     group, member   StreamsGroupTargetAssignmentMemberValue      target tasks
+//   22     group, member   StreamsGroupCurrentMemberAssignmentValue     current tasks
+//   23     group           StreamsGroupTopologyValue                    topology
 import {
   newStreamsGroupCurrentMemberAssignmentValue,
   streamsGroupCurrentMemberAssignmentKey,
@@ -137,7 +137,7 @@ interface OwnedLists {
   readonly warmupTasks: TaskIds[];
 }
 
-/** Only of active tasks it matters since when the member has them: for them it commits offsets. */
+/** Only active tasks have assignment epochs, because only they commit offsets. */
 function listTasksWithEpochs(tasks: OwnedPartitions): OwnedLists {
   const { activeTasks, standbyTasks, warmupTasks } = listTasks(tasks);
   const withoutEpochs = (ids: typeof standbyTasks): TaskIds[] =>
@@ -156,7 +156,7 @@ function listTasksWithEpochs(tasks: OwnedPartitions): OwnedLists {
   };
 }
 
-/** Records from before tasks had epochs of their own: the member's. */
+/** Older records have no per-task assignment epochs. They default to the member epoch. */
 function readOwned(lists: OwnedLists, memberEpoch: number): OwnedPartitions {
   const epochs = new Map(
     lists.activeTasks.map(({ subtopologyId, partitions, assignmentEpochs }) => [

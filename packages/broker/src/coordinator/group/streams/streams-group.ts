@@ -1,17 +1,19 @@
-// A streams group (KIP-1071), as an immutable value: the instances of one program of Kafka Streams, which tasks each of them has, and the topology that the
-// program consists of.
+// The immutable state of a streams group (KIP-1071): the instances of one Kafka Streams application, their
+// tasks and the application's topology.
 //
-//   a member joins, leaves, says something new of itself; topics of the topology change    -> group epoch + 1
-//   all tasks are assigned anew (the target)                                               -> assignment epoch = group epoch
-//   each member moves towards its part of the target (consumer/reconcile.ts)               -> member epoch = assignment epoch
+//   membership, member metadata or topic metadata changes   -> group epoch + 1
+//   the coordinator computes a new target assignment        -> assignment epoch = group epoch
+//   a member has revoked what its target excludes           -> member epoch = assignment epoch
 //
-//      EMPTY             no members
-//      NOT_READY         topics of the topology are missing, or have the wrong number of partitions
-//      ASSIGNING         the target is older than the group epoch
-//      RECONCILING       some member is not where the target wants it
-//      STABLE            all are
+//   Empty         no members
+//   NotReady      topics of the topology are missing or have the wrong partition count
+//   Assigning     the target assignment is older than the group epoch
+//   Reconciling   some member has not reached its target
+//   Stable        all members have reached their targets
 //
-// Must stay true: a task is active in one process at most, and no process has it in two roles.
+// Invariants:
+// - A task is active in at most one process.
+// - No process has the same task in two roles.
 import type { StreamsGroupTopologyValue } from '@moldau/protocol/generated/records/streams-group-topology.ts';
 import type { TopologyDescription } from '@moldau/protocol/generated/streams-group-describe.ts';
 import { isReconciledTo, type MemberProgress } from '../consumer/consumer-member.ts';
@@ -19,10 +21,10 @@ import { NO_PARTITIONS } from '../consumer/member-partitions.ts';
 import { NEW_MEMBER_GROUP, type MemberGroup } from '../member-group.ts';
 import type { TaskOffset } from './tasks.ts';
 
-/** What the program reads, keeps and passes on between its parts; never changed in place. */
+/** The application's subtopologies with their source, changelog and repartition topics. Never mutated. */
 export type Topology = Pick<StreamsGroupTopologyValue, 'epoch' | 'subtopologies'>;
 
-/** Where a member answers questions about its state. */
+/** The address at which a member serves interactive queries. */
 export interface Endpoint {
   readonly host: string;
   readonly port: number;
@@ -37,10 +39,10 @@ export interface StreamsMember extends MemberProgress {
   readonly clientHost: string;
   readonly rebalanceTimeoutMs: number;
   readonly topologyEpoch: number;
-  /** Members of one process share its state. */
+  /** Members of the same process share their local state stores. */
   readonly processId: string;
   readonly userEndpoint: Endpoint | null;
-  /** In the order of their keys. */
+  /** Sorted by key. */
   readonly clientTags: readonly { readonly key: string; readonly value: string }[];
 }
 
@@ -59,9 +61,9 @@ export interface StoredDescription {
 
 export interface StreamsGroup extends MemberGroup<StreamsMember> {
   readonly topology: Topology | undefined;
-  /** Of the topology whose topics were as it wants them; -1 if they are not. */
+  /** The epoch of the topology whose topics were last found valid, or -1 if they are invalid. */
   readonly validatedTopologyEpoch: number;
-  /** What the target was decided with: another number is a reason for another target. */
+  /** The standby count used for the target assignment. A change triggers a new assignment. */
   readonly standbyReplicas: number | undefined;
   /** `streams.rack.aware.assignment.tags` as of the group epoch, joined by commas. */
   readonly rackAwareTags: string;
@@ -71,9 +73,11 @@ export interface StreamsGroup extends MemberGroup<StreamsMember> {
   readonly description: StoredDescription | undefined;
   /** Not persisted. When the coordinator last requested the description, in monotonic ms. */
   readonly descriptionRequestedAtMs: number;
-  /** In no record: grows whenever a member that has an endpoint is given other tasks. */
+  /**
+   * Not persisted. Incremented whenever a member's endpoint changes, or the tasks of a member that has one.
+   */
   readonly endpointEpoch: number;
-  /** In no record: the member that wants the whole program to end. */
+  /** Not persisted. The member that requested a shutdown of the whole application. */
   readonly shutdownBy: string | undefined;
 }
 
@@ -122,7 +126,7 @@ export function streamsStateOf(group: StreamsGroup): StreamsGroupState {
 
 const READERS = new WeakMap<Topology, ReadonlyMap<string, string>>();
 
-/** Which subtopology reads the topic. */
+/** Returns the ID of the subtopology that consumes the topic, if any. */
 export function subtopologyOf({ topology }: StreamsGroup, topic: string): string | undefined {
   if (topology === undefined) return undefined;
   let readers = READERS.get(topology);

@@ -1,4 +1,4 @@
-// What only our coordinator can be asked about streams groups: that the first members wait for others, and what a restart leaves of them.
+// Tests streams group behaviour that the golden scenarios cannot cover: assignment delays and restarts.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CoordinatorWorld } from '../coordinator-world.ts';

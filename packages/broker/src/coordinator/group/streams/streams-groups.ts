@@ -1,4 +1,5 @@
-// All streams groups of one partition of `__consumer_offsets`, and the settings that hold for them.
+// The store for the streams groups of one `__consumer_offsets` partition, with their config and memory
+// estimates.
 import type { StreamsGroupConfig } from '../../../settings/streams-group-config.ts';
 import type { UndoLog } from '../../undo-log.ts';
 import { partitionBytes } from '../consumer/consumer-memory.ts';
@@ -8,12 +9,12 @@ import { textBytes } from '../member-memory.ts';
 import type { ReportedOffsets, StreamsGroup, StreamsMember, Topology } from './streams-group.ts';
 import { STREAMS_GROUP_FORMAT, topologyPart } from './streams-group-records.ts';
 
-/** `group.streams.*` */
+/** The coordinator's `group.streams.*` config. */
 export interface StreamsGroupSettings {
   readonly maxSize: number;
   /** Whether `group.streams.topology.description.plugin.class` is set. */
   readonly storesDescriptions: boolean;
-  /** Those of one group, as they are now. */
+  /** Returns a group's current config, including its `GROUP` config overrides. */
   of(groupId: string): StreamsGroupConfig;
 }
 
@@ -50,9 +51,9 @@ export const newStreamsGroups = (undo: UndoLog): StreamsGroups =>
     return bytes;
   });
 
-/** A text in memory takes up to twice its bytes in a record, and each has an object around it. */
+/** Ratio of heap size to serialized size. A string can double in size and also has object overhead. */
 const EXPANSION = 4;
-/** An object with its lists, which may be three bytes in a record. */
+/** Estimated size of an object and its arrays, which may be only three bytes when serialized. */
 const OBJECT_BYTES = 200;
 const SIZES = new WeakMap<Topology | ReportedOffsets, number>();
 
@@ -88,7 +89,7 @@ function objectsOf({ subtopologies }: Topology): number {
   return objects;
 }
 
-/** What runs for a member whose times are not known. */
+/** Returns a function that creates the timers of a loaded or restored member. */
 export const streamsTimersOf =
   (settings: StreamsGroupSettings) =>
   (groupId: string, { memberId, state, rebalanceTimeoutMs }: StreamsMember): readonly TimerStart[] => [

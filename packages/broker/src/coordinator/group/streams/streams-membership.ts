@@ -1,9 +1,10 @@
-// What a heartbeat of a streams group's member, its leaving or its silence makes of the group. Pure: from a group to the next.
+// Pure functions that compute a streams group's next state after a heartbeat, a leave or a timeout.
 //
-//   who is it        a member in its epoch, or a new one
-//   what is new      of the member, the topology, the topics, the settings    -> a new group epoch
-//   the target       is older than the group epoch                            -> all tasks are assigned anew (task-assignor.ts)
-//   the member       is not where the target wants it                         -> its next step (task-reconciliation.ts)
+// Each heartbeat runs these steps:
+// - Find or create the member and validate its epoch.
+// - Bump the group epoch if the member, the topology, the topics or the config have changed.
+// - Compute a new target assignment if the current one is older than the group epoch.
+// - Reconcile the member's tasks one step towards its target.
 import { isDeepStrictEqual } from 'node:util';
 import { isRefusal, refused, type Refusal } from '../consumer/consumer-answer.ts';
 import {
@@ -30,13 +31,13 @@ import { assignTasks } from './task-assignor.ts';
 import { reconcileTasks } from './task-reconciliation.ts';
 import { readTaskKey, type TaskOffset } from './tasks.ts';
 
-/** A request that is not about leaving. Undefined: nothing new. */
+/** A heartbeat that is not a leave. An undefined field is unchanged. */
 export interface StreamsHeartbeat {
   readonly memberId: string;
-  /** 0: it joins. */
+  /** 0 when the member joins. */
   readonly memberEpoch: number;
   readonly instanceId: string | undefined;
-  /** What the member knows of the others' endpoints. */
+  /** The epoch of the endpoint information that the member has. */
   readonly endpointEpoch: number;
   readonly rackId: string | undefined;
   readonly clientId: string;
@@ -46,17 +47,17 @@ export interface StreamsHeartbeat {
   readonly processId: string | undefined;
   readonly userEndpoint: Endpoint | undefined;
   readonly clientTags: StreamsMember['clientTags'] | undefined;
-  /** The tasks that the member says it has. */
+  /** The tasks that the member reports as owned. */
   readonly reported: TargetPartitions | undefined;
   readonly taskOffsets: readonly TaskOffset[] | undefined;
   readonly taskEndOffsets: readonly TaskOffset[] | undefined;
   /** Version of StreamsGroupHeartbeat. */
   readonly apiVersion: number;
-  /** The whole program is to end. */
+  /** True if the member requests a shutdown of the whole application. */
   readonly shutsDown: boolean;
 }
 
-/** What the group has to know of the world. */
+/** The inputs of a streams group update other than the group itself. */
 export interface StreamsWorld {
   readonly nowMs: number;
   readonly topics: TopicCatalog;
@@ -66,14 +67,14 @@ export interface StreamsWorld {
   readonly standbyReplicas: number;
   /** Client tags that every member should set. */
   readonly rackAwareTags: readonly string[];
-  /** More members may come soon: the first target waits for them. */
+  /** True during the initial rebalance delay. */
   readonly isDelayed: boolean;
 }
 
 export interface Joined {
   readonly group: StreamsGroup;
   readonly member: StreamsMember;
-  /** Whether the member is told its tasks. */
+  /** Whether the response must include the member's tasks. */
   readonly isTold: boolean;
   readonly statuses: readonly Status[];
   readonly topology: ConfiguredTopology;
@@ -201,7 +202,7 @@ function memberOf(
   if (known === undefined) return unknownMember(groupId, memberId);
   if (isRefusal(known)) return known;
   const { memberEpoch, previousMemberEpoch, assigned } = known;
-  // The answer with the new epoch got lost.
+  // Accept the previous epoch, because the response with the new one may have been lost.
   const isBehind = claimed === previousMemberEpoch && claimed < memberEpoch;
   const hasOnlyIts =
     reported !== undefined &&
@@ -210,7 +211,10 @@ function memberOf(
   return fencedEpoch('streams', claimed, memberEpoch);
 }
 
-/** The group's topology, which its first member brings. Members with an older one stay, and are told so. */
+/**
+ * Returns the group's topology, which the first member supplies. A member with an older topology remains in
+ * the group and gets the STALE_TOPOLOGY status.
+ */
 function topologyOf({ topology }: StreamsGroup, { topology: brought }: StreamsHeartbeat): Topology | Refusal {
   if (brought === undefined)
     return (
@@ -221,7 +225,7 @@ function topologyOf({ topology }: StreamsGroup, { topology: brought }: StreamsHe
   return refused('INVALID_REQUEST', 'Topology updates are not supported yet.');
 }
 
-/** In whichever order subtopologies come. */
+/** Ignores the order of subtopologies. */
 const isSameTopology = (left: Topology, right: Topology): boolean => {
   const byId = ({ subtopologies }: Topology) => new Map(subtopologies.map((one) => [one.subtopologyId, one]));
   return left.epoch === right.epoch && isDeepStrictEqual(byId(left), byId(right));
@@ -246,7 +250,7 @@ function invalidTask(
   return undefined;
 }
 
-/** The same object if nothing is new. */
+/** Applies the request's fields to the member. Returns the same object if nothing changed. */
 function updatedMember(before: StreamsMember, request: StreamsHeartbeat): StreamsMember {
   const updated: StreamsMember = {
     ...before,
@@ -263,7 +267,7 @@ function updatedMember(before: StreamsMember, request: StreamsHeartbeat): Stream
   return isDeepStrictEqual(before, updated) ? before : updated;
 }
 
-/** In the next epoch, with the member as it is now, where there is a reason for one. */
+/** Stores the member and bumps the group epoch if anything that affects the assignment has changed. */
 function withEpoch(
   group: StreamsGroup,
   member: StreamsMember,
@@ -292,7 +296,10 @@ function withEpoch(
   };
 }
 
-/** Assigns anew where the group epoch has moved on, but not too early, and not too often. */
+/**
+ * Computes a new target assignment if the group epoch has advanced, subject to the initial delay and the
+ * assignment interval.
+ */
 export function withTarget(
   group: StreamsGroup,
   { subtopologies, problem }: ConfiguredTopology,
@@ -321,7 +328,7 @@ export function withTarget(
   return { ...group, targets, assignmentEpoch: groupEpoch, assignedAtMs: nowMs };
 }
 
-/** Members are gone; with the last of them the wish that the program ends. */
+/** Removes members. The shutdown request is cleared when the last member is removed. */
 export function without(group: StreamsGroup, memberIds: readonly string[]): StreamsGroup {
   const reportedOffsets = new Map(group.reportedOffsets);
   for (const memberId of memberIds) reportedOffsets.delete(memberId);

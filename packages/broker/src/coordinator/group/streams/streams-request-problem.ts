@@ -1,4 +1,5 @@
-// What no streams group could make sense of, in Kafka's words.
+// Validates the fields of a StreamsGroupHeartbeat that do not depend on the group's state. Messages match
+// Kafka's.
 import type { StreamsGroupHeartbeatRequest } from '@moldau/protocol/generated/streams-group-heartbeat.ts';
 import { topicNameProblem } from '../../../image/topic-rules.ts';
 import { INTERNAL_TOPICS } from '../../../settings/internal-topics.ts';
@@ -7,7 +8,10 @@ import { AWAY_EPOCH } from '../consumer/consumer-member.ts';
 import type { Topology } from './streams-group.ts';
 import type { TaskOffset } from './tasks.ts';
 
-/** Of one program. Kafka has no such limit but that of a record, which 50,000 still fit in: looking at so many keeps others waiting. */
+/**
+ * Maximum number of subtopologies and topics per topology. Kafka is limited only by the record size, which
+ * allows about 50,000, but validating that many would block the event loop.
+ */
 const MAX_TOPICS = 10_000;
 
 const isBlank = (text: string | null): boolean => text?.trim() === '';
@@ -107,7 +111,7 @@ const topicCountOf = (part: NamedTopics): number =>
   part.repartitionSourceTopics.length +
   part.stateChangelogTopics.length;
 
-/** All topics that the topology names, each once. */
+/** Returns the distinct names of all topics in the topology. */
 export const topicsOfTopology = ({
   subtopologies,
 }: {

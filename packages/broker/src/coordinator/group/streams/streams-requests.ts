@@ -1,4 +1,4 @@
-// StreamsGroupHeartbeat, from the wire to a decision and back.
+// Handles StreamsGroupHeartbeat and StreamsGroupDescribe. Converts between wire and internal types.
 import { ErrorCode } from '@moldau/protocol/generated/errors.ts';
 import {
   newStreamsGroupHeartbeatResponse,
@@ -18,7 +18,7 @@ import { listTasks, readTasks } from './tasks.ts';
 
 export interface StreamsHeartbeatAnswer {
   readonly response: StreamsGroupHeartbeatResponse;
-  /** Topics that whoever asked needs, if they may be made for it. */
+  /** Internal topics to create, if the client is authorized to create them. */
   readonly missing: readonly InternalTopic[];
 }
 

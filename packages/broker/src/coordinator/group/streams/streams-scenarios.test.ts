@@ -1,4 +1,4 @@
-// The stories of streams groups, told by our coordinator.
+// Compares the streams group scenarios with their golden file.
 import { testStories } from '../../golden-stories.ts';
 import { CoordinatorWorld } from '../coordinator-world.ts';
 import { DEFAULT_STREAMS_SETTINGS } from './streams-groups.ts';

@@ -1,12 +1,13 @@
-// Stories of streams groups. How they come out is in streams-scenarios.golden.txt; a real Kafka 4.4.0 tells the same (kafka-streams-scenarios.ts).
+// Streams group scenarios. The golden file holds the expected transcripts, which Apache Kafka 4.4.0 also
+// produces.
 import type { StreamsGroupConfig } from '../../../settings/streams-group-config.ts';
 import { MEMBER_SCENARIOS } from '../member-scenarios.ts';
 import type { StreamsTranscript } from './streams-transcript.ts';
 
-/** Until topics that a real broker makes for a member are there. */
+/** How long to wait for a real broker to create internal topics. */
 const MAKING_MS = 600;
 
-/** Small, so that a real process can be waited for. */
+/** Short timeouts, so that the scenarios also run quickly against a real broker. */
 export const STREAMS_SCENARIO_SETTINGS: StreamsGroupConfig = {
   sessionTimeoutMs: 1_500,
   heartbeatIntervalMs: 500,

@@ -1,4 +1,5 @@
-// What members of streams groups are told besides their tasks: why they have none, or are to do something else. Not errors: the member stays in the group.
+// Statuses in a heartbeat response explain why a member has no tasks, or ask it to act. They are not errors,
+// and the member remains in the group.
 const CODES = {
   STALE_TOPOLOGY: 0,
   MISSING_SOURCE_TOPICS: 1,

@@ -1,8 +1,8 @@
-// What happens in a streams group (KIP-1071), written down line by line:
+// Sends streams group (KIP-1071) requests and records them, with their responses, as a transcript:
 //
-//   a joins                                  what is sent, by whom
-//     a: epoch 2, active 0_0 0_1             what is answered: tasks by subtopology and partition, and why there are none
-//   a beats                                  says that it has what it was told last
+//   a joins                                  a request
+//     a: epoch 2, active 0_0 0_1             its response: tasks as subtopology_partition, then statuses
+//   a beats                                  a heartbeat that reports the last assignment as owned
 //     a: epoch 2
 import { ErrorCode, errorName } from '@moldau/protocol/generated/errors.ts';
 import {
@@ -28,7 +28,7 @@ import type { GroupCoordinator } from '../group-coordinator.ts';
 import { MemberTranscript, type OffsetCoordinator } from '../member-transcript.ts';
 
 export interface AnyStreamsCoordinator extends OffsetCoordinator {
-  /** Topics that are missing are made behind the answer. */
+  /** Missing internal topics are created after the response. */
   streamsGroupHeartbeat(
     request: StreamsGroupHeartbeatRequest,
     client: Parameters<GroupCoordinator['streamsGroupHeartbeat']>[1],
@@ -43,18 +43,18 @@ export interface AnyStreamsCoordinator extends OffsetCoordinator {
   ) => ReturnType<GroupCoordinator['streamsGroupDescribe']>;
 }
 
-/** What a program may look like. The names of its own topics begin with the group's. */
+/** Test topologies. The names of internal topics start with the group ID. */
 export const TOPOLOGIES = {
-  /** Reads `orders` and keeps nothing. */
+  /** Consumes `orders` and has no state. */
   stateless: () => newTopology({ subtopologies: [reading('0', ['orders'])] }),
-  /** Reads `orders` and counts something. */
+  /** Consumes `orders` and has a state store. */
   counting: (group) =>
     newTopology({
       subtopologies: [
         { ...reading('0', ['orders']), stateChangelogTopics: [newTopicInfo({ name: `${group}counts` })] },
       ],
     }),
-  /** Groups `orders` by another key first. */
+  /** Repartitions `orders` by another key. */
   regrouping: (group) =>
     newTopology({
       subtopologies: [
@@ -65,7 +65,7 @@ export const TOPOLOGIES = {
         },
       ],
     }),
-  /** Joins `orders` with a repartition topic that is to have another number of partitions. */
+  /** Joins `orders` with a repartition topic that has a different partition count. */
   misfit: (group) =>
     newTopology({
       subtopologies: [
@@ -127,7 +127,7 @@ export class StreamsTranscript extends MemberTranscript<AnyStreamsCoordinator> {
     });
   }
 
-  /** Says that it has what it was told last, or what `more` says. */
+  /** Sends a heartbeat that reports the last received tasks as owned, unless `overrides` replaces them. */
   async beat(name: string, more: Partial<StreamsGroupHeartbeatRequest> = {}, how = ''): Promise<void> {
     const told = this.#told.get(name);
     await this.#beat(`${name} beats${how}`, name, {

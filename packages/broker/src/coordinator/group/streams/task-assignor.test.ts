@@ -1,4 +1,4 @@
-// Whoever comes and goes: every task is active once, no process has a task twice, members have about as much to do, and tasks stay where their state is.
+// Property tests for the sticky task assignor: completeness, balance and stickiness under membership changes.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
@@ -16,7 +16,7 @@ const subtopologies = fc
   })
   .map((parts): ReadonlyMap<string, Subtopology> => new Map(parts.map((part, at) => [String(at), part])));
 
-/** In each round other members, of four processes. */
+/** Each round has a different set of members, spread over four processes. */
 const rounds = fc.array(fc.uniqueArray(fc.integer({ min: 0, max: 39 }), { minLength: 1, maxLength: 8 }), {
   minLength: 1,
   maxLength: 4,
@@ -32,7 +32,7 @@ const membersOf = (
     current: targets.get(`m${number}`) ?? NOTHING,
   }));
 
-/** `subtopology_partition` of all tasks that the members have in the role. */
+/** Lists the tasks with the given role as `subtopology_partition`. */
 const tasksOf = (targets: Iterable<TargetPartitions>, wanted: TaskRole): string[] =>
   [...targets].flatMap((target) =>
     [...eachPartition(target)].flatMap(([key, partition]) => {

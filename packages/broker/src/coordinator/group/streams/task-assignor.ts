@@ -1,9 +1,11 @@
-// Who is to have which tasks: the `sticky` assignor of Kafka 4.4, the only one for streams groups.
+// The `sticky` task assignor of Kafka 4.4, which is the only assignor for streams groups.
 //
-//   active     stays where it was, then goes to whoever followed its state, as long as that member has less than its share; the rest to the least loaded
-//   standby    of tasks with state, `streams.num.standby.replicas` times: goes back to whoever knows the state, likewise; the rest to the least loaded
+// - An active task goes to its previous owner, or else to a previous standby, if that member is below its
+//   quota. Otherwise it goes to the least loaded member.
+// - A stateful task gets `streams.num.standby.replicas` standbys. Members that already have its state are
+//   preferred in the same way.
 //
-// Must stay true: every active task has one member, and no process has a task twice.
+// Invariants: every active task has exactly one member, and no process has the same task twice.
 import type { TargetPartitions } from '../consumer/member-partitions.ts';
 import type { Subtopology } from './configured-topology.ts';
 import { Workers, type AssignedRole, type Task, type Worker } from './task-workers.ts';
@@ -12,13 +14,15 @@ import { readTaskKey, taskKey, type TaskOffset } from './tasks.ts';
 export interface AssignableMember {
   readonly memberId: string;
   readonly processId: string;
-  /** The last target. */
+  /** The member's previous target assignment. */
   readonly current: TargetPartitions;
   /** State that the member has on disk, including that of tasks which it no longer runs. */
   readonly taskOffsets?: readonly TaskOffset[];
 }
 
-/** @param standbyReplicas of each task with state; fewer where there are not enough processes */
+/**
+ * @param standbyReplicas standbys per stateful task. Fewer are assigned if there are not enough processes.
+ */
 export function assignTasks(
   members: readonly AssignableMember[],
   subtopologies: ReadonlyMap<string, Subtopology>,
@@ -57,7 +61,7 @@ export function assignTasks(
   return workers.targets();
 }
 
-/** By subtopology, in the order of their ids; a task of one partition is at its place. */
+/** Creates the tasks, keyed by sorted subtopology ID and indexed by partition. */
 function tasksOf(subtopologies: ReadonlyMap<string, Subtopology>): ReadonlyMap<string, readonly Task[]> {
   const ids = [...subtopologies.keys()].toSorted();
   return new Map(
@@ -77,14 +81,14 @@ function tasksOf(subtopologies: ReadonlyMap<string, Subtopology>): ReadonlyMap<s
   );
 }
 
-/** So that the same partition of several subtopologies comes to the same member. */
+/** This order tends to put the same partition of different subtopologies on the same member. */
 const byPartition = (left: Task, right: Task): number =>
   left.partition - right.partition || left.rank - right.rank;
 
 const bySubtopology = (left: Task, right: Task): number =>
   left.rank - right.rank || left.partition - right.partition;
 
-/** Notes in each task who had it. */
+/** Records the previous owners in each task. */
 function noteHolders(
   members: readonly AssignableMember[],
   workers: Workers,
@@ -124,7 +128,7 @@ function rankByLocalState(
   }
 }
 
-/** Who had the task in that role, and may follow its state now. */
+/** Returns a previous owner in `role` that can take a standby of the task, if any. */
 function follower(task: Task, role: AssignedRole, { each }: Shares): Worker | undefined {
   const holder = leastLoaded(task.before[role].filter(({ process }) => !task.processes.includes(process)));
   return holder !== undefined && holder.count < each ? holder : undefined;
@@ -139,7 +143,10 @@ const leastLoaded = ([first, ...others]: readonly Worker[]): Worker | undefined 
         first,
       );
 
-/** How many tasks each member may keep. Whoever has reached that leaves what is left to the others, who may have fewer each. */
+/**
+ * Tracks the per-member task quota. When a member reaches it, the quota is recomputed for the remaining
+ * members.
+ */
 class Shares {
   each: number;
   #tasks: number;
@@ -151,7 +158,7 @@ class Shares {
     this.each = Math.ceil(tasks / Math.max(members, 1));
   }
 
-  /** @param count of tasks that a member has now; undefined: nobody could take the task */
+  /** @param count the member's new task count, or undefined if no member could take the task */
   given(count: number | undefined): void {
     if (count !== this.each) return;
     this.#members--;

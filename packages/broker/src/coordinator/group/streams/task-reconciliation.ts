@@ -24,7 +24,7 @@ const inRole = (role: TaskRole, key: string): string => taskKey(role, readTaskKe
 
 /**
  * @param stored the group before this heartbeat, which shows the tasks that members hold
- * @param reported the tasks that the member says it holds, if it said so
+ * @param reported the tasks that the member reports as owned, if the request includes them
  * @param isDelayed true during the initial rebalance delay, when no tasks are assigned
  */
 export function reconcileTasks(

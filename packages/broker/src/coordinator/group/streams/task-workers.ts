@@ -1,21 +1,22 @@
-// Members of a streams group while tasks are given to them, and the processes that they are parts of. Load is counted by process first (its members share a disk
-// and a memory), then by member; both lie in queues by their load, so that the least loaded is found among thousands.
+// Tracks the load of members and processes during task assignment. Load is balanced by process first, because
+// a process's members share disk and memory, and then by member. Min-heaps find the least loaded among
+// thousands.
 import assert from 'node:assert/strict';
 import { DeadlineQueue } from '../../deadline-queue.ts';
 import type { TargetPartitions } from '../consumer/member-partitions.ts';
 import type { TaskRole } from './tasks.ts';
 
-/** There may be many thousands: what is known of each is kept in it, not in maps by names. */
+/** Per-task state is stored in the object and not in maps, because there may be many thousands of tasks. */
 export interface Task {
   readonly subtopologyId: string;
-  /** Of the subtopology, in the order of their ids. */
+  /** The subtopology's index in ID order. */
   readonly rank: number;
   readonly partition: number;
-  /** By role, under what members have tasks of the subtopology (tasks.ts). */
+  /** The subtopology's `taskKey` for each role. */
   readonly keys: Readonly<Record<AssignedRole, string>>;
-  /** Who had it in the last target. */
+  /** The task's owners in the previous target assignment, by role. */
   readonly before: Readonly<Record<AssignedRole, Worker[]>>;
-  /** Those that have it now, in whichever role. */
+  /** The processes that have been assigned the task in any role. */
   readonly processes: Process[];
 }
 
@@ -25,7 +26,7 @@ interface Process {
   readonly workers: DeadlineQueue<Worker>;
   size: number;
   tasks: number;
-  /** Tasks a member. */
+  /** Average number of tasks per member. */
   load: number;
 }
 
@@ -61,7 +62,7 @@ export class Workers {
     return worker;
   }
 
-  /** Returns how many tasks the member has now. */
+  /** Assigns the task and returns the member's new task count. */
   give(worker: Worker, task: Task, role: AssignedRole): number {
     const { process, tasks } = worker;
     const key = task.keys[role];
@@ -76,7 +77,10 @@ export class Workers {
     return worker.count;
   }
 
-  /** To a process that does not have the task. Returns how many tasks the member has now; undefined: all processes have it. */
+  /**
+   * Assigns the task to the least loaded process that does not have it yet. Returns the member's new task
+   * count, or undefined if every process has the task.
+   */
   giveToLeastLoaded(task: Task, role: AssignedRole): number | undefined {
     const passedOver: Process[] = [];
     let least = this.#processes.earliest()?.key;
@@ -90,7 +94,7 @@ export class Workers {
     return worker === undefined ? undefined : this.give(worker, task, role);
   }
 
-  /** By member. */
+  /** Returns the assignment by member ID. */
   targets(): Map<string, TargetPartitions> {
     return new Map([...this.#workers].map(([memberId, { tasks }]) => [memberId, tasks]));
   }

@@ -1,18 +1,18 @@
-// Tasks of Kafka Streams: a task is one partition of a subtopology (a part of the program whose topics hang together), and a member has it in one of three roles.
+// Kafka Streams tasks. A task is one partition of a subtopology, and a member holds it in one of three roles:
 //
-//   active    reads, computes, writes
-//   standby   follows the state of an active task elsewhere, to take over from there
-//   warmup    does so to take over soon; Kafka 4.4 has the role in its messages and gives it to nobody
+//   active    processes records
+//   standby   replicates the state of an active task, for failover
+//   warmup    catches up before a planned move; defined in Kafka 4.4's protocol but never assigned
 //
-// All that members have is held in one map, as partitions of consumer groups are, under `role subtopology` in place of the topic's id. So whatever is known of
-// those (who owns them, how they are handed over) holds for tasks of every role.
+// A member's tasks use the same map type as a consumer's partitions, with the key `role subtopology` in place
+// of the topic ID. This lets streams groups reuse the ownership and reconciliation code of consumer groups.
 import type { OwnedPartitions, TargetPartitions } from '../consumer/member-partitions.ts';
 
 export type TaskRole = 'active' | 'standby' | 'warmup';
 
 export const taskKey = (role: TaskRole, subtopologyId: string): string => `${role} ${subtopologyId}`;
 
-/** What `taskKey` was made of. */
+/** The inverse of `taskKey`. */
 export function readTaskKey(key: string): { readonly role: TaskRole; readonly subtopologyId: string } {
   const end = key.indexOf(' ');
   return { role: key.slice(0, end) as TaskRole, subtopologyId: key.slice(end + 1) };
@@ -23,14 +23,14 @@ export interface TaskIds {
   partitions: number[];
 }
 
-/** Tasks as all messages have them. */
+/** Tasks in the form that requests, responses and records use. */
 export interface TaskLists {
   activeTasks: TaskIds[];
   standbyTasks: TaskIds[];
   warmupTasks: TaskIds[];
 }
 
-/** In order. */
+/** Converts tasks to lists sorted by subtopology ID and partition. */
 export function listTasks(tasks: TargetPartitions | OwnedPartitions): TaskLists {
   const of = (wanted: TaskRole): TaskIds[] =>
     [...tasks]

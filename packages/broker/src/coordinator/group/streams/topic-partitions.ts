@@ -1,19 +1,20 @@
-// How many partitions the broker's topics of a topology are to have:
+// Computes the partition counts of a topology's internal topics:
 //
-//   repartition topic    between two subtopologies: what the program says; or as many as the largest topic that the writing subtopology reads
-//   copartitioned        topics that are joined: all the same, which repartition topics adapt to
-//   changelog            a state store's: as many as the subtopology has tasks
+// - A repartition topic has the configured count, or else that of the writing subtopology's largest input.
+// - Co-partitioned (joined) topics must have equal counts. Repartition topics are adjusted to match.
+// - A changelog topic has one partition per task of its subtopology.
 //
-// A refusal: the topology makes no sense, whatever topics there are. A status: topics do not fit each other, and nothing is assigned while that is so.
+// An invalid topology produces an error. Conflicting partition counts produce a status, which suspends
+// assignment.
 import { DeadlineQueue } from '../../deadline-queue.ts';
 import { refused, type Refusal } from '../consumer/consumer-answer.ts';
 import type { Topology } from './streams-group.ts';
 import { status, type Status } from './streams-status.ts';
 
-/** Partitions of a topic, if there is one. */
+/** Returns a topic's partition count, or undefined if the topic does not exist. */
 export type Existing = (topic: string) => number | undefined;
 
-/** @param existing knows all topics that are read and not made by the broker */
+/** @param existing must know all source topics */
 export function partitionsOfTopics(
   topology: Topology,
   existing: Existing,
@@ -45,7 +46,7 @@ export function partitionsOfTopics(
   return decided;
 }
 
-/** There may be more of them than a call can have arguments. */
+/** Avoids `Math.max(...)`, because the array may exceed the limit on call arguments. */
 export const largest = (counts: readonly number[]): number =>
   counts.reduce((most, count) => Math.max(most, count), 0);
 
@@ -75,8 +76,9 @@ function repartitionTopics({ subtopologies }: Topology, existing: Existing): Map
 }
 
 /**
- * What subtopologies write follows from what they read, which others may write. Kafka goes over all of them, again and again, and takes each as soon as the size of
- * anything that it reads is known. The outcome is the same here, but each has one turn: thousands of them in the wrong order are no work.
+ * Derives the counts of repartition sink topics from each subtopology's inputs. Kafka loops over all
+ * subtopologies repeatedly and resolves each as soon as one of its inputs is known. A priority queue
+ * reproduces that order but visits each subtopology once, which avoids quadratic time.
  */
 function decideSinks(
   subtopologies: Topology['subtopologies'],
@@ -116,7 +118,7 @@ function decideSinks(
   }
 }
 
-/** @param isFixed of each repartition topic: whether the program says how many partitions it has */
+/** @param isFixed for each repartition topic, whether the application sets its partition count */
 function copartitioned(
   topics: readonly string[],
   isFixed: ReadonlyMap<string, boolean>,

@@ -50,7 +50,7 @@ class Fixture {
     return ownership;
   }
 
-  /** Leaves the head as a broker does that was killed. */
+  /** Leaves the head in the state that a killed broker would. */
   async startAndKill(): Promise<void> {
     const objects = this.objects.forProcess();
     await this.start(this.ownership(this.database, objects));

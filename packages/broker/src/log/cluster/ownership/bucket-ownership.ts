@@ -1,19 +1,20 @@
-// Keeps one database the only owner of a bucket prefix. Every broker process runs one BucketOwnership.
-// docs/internals/bucket-ownership.md has the protocol and its safety argument.
+// Ensures that only one database owns a bucket prefix. Every broker process runs one BucketOwnership. See
+// docs/internals/bucket-ownership.md for the protocol and its safety argument.
 //
 //   1. prepare   database: store a random token for generation g + 1
 //   2. create    bucket:   write generation g + 1 with that token, unless it exists
 //   3. confirm   database: if the bucket's head has that token, move to g + 1
 //
-// Any broker can finish an advance that another one began.
+// The head is the highest generation in the bucket. Any broker can finish an advance that another broker
+// began.
 //
 // Invariants:
-//   - An object is deleted only after a token has won that was stored in the same statement that found the
-//     object marked for deletion.
-//   - A server instance that did not write the head advances only after the head has stood still for
-//     PROBATION_INTERVALS, or if the head says that no broker was running.
-//   - The bucket is read before the database, so a database that is behind the head is truly behind.
-//   - The reason to stop is stored in the database before the process is told to exit.
+// - An object is deleted only after winning a generation. The winning token must have been stored by the
+//   statement that found the object marked for deletion.
+// - A server instance that did not write the head advances only after the head has been unchanged for
+//   PROBATION_INTERVALS, or if the head records that no broker was running.
+// - The bucket is read before the database, so a race cannot make the database appear older than the head.
+// - The reason for stopping is stored in the database before the process exits.
 import type { Clock, Random, Timer } from '@moldau/runtime';
 import type { LogLogger } from '../../log-logger.ts';
 import { isWrittenBy, type Generation, type Generations } from './generations.ts';
@@ -55,7 +56,7 @@ export interface DisabledGuards {
 export interface BucketOwnershipOptions {
   readonly tables: OwnershipTables;
   readonly generations: Generations;
-  /** For messages. */
+  /** Used in messages. */
   readonly databaseName: string;
   readonly clock: Clock;
   readonly random: Random;
@@ -65,7 +66,7 @@ export interface BucketOwnershipOptions {
   readonly disabled?: DisabledGuards | undefined;
 }
 
-/** What ownership needs from a broker that serves clients. */
+/** The view of a running broker that the ownership protocol needs. */
 export interface RunningBroker {
   /** The id of the broker's current session. */
   session(): string;
@@ -112,7 +113,7 @@ export class BucketOwnership {
     this.#disabled = options.disabled ?? {};
   }
 
-  /** The generation written by the last takeover, or 0. Valid after admit(). */
+  /** The generation written by the last takeover, or 0. Valid after `admit()`. */
   get takeover(): number {
     return this.#takeover ?? 0;
   }
@@ -144,10 +145,10 @@ export class BucketOwnership {
   }
 
   /**
-   * Writes a generation, and keeps advancing until close(). Call it after the broker has a session and before
-   * it serves clients, so that a copy without that session is behind.
+   * Writes a generation and keeps advancing until `close()`. Call this after the broker has a session and
+   * before it serves clients, so that any copy without that session is recognizably stale.
    *
-   * @throws OwnershipError, DatabaseError, ObjectStoreError (rejects)
+   * @throws OwnershipError, DatabaseError or ObjectStoreError
    */
   async start(broker: RunningBroker): Promise<void> {
     this.#broker = broker;
@@ -198,7 +199,7 @@ export class BucketOwnership {
     if (!wasRunning) return;
     let limit: Timer | undefined;
     await Promise.race([
-      // Without it, the next start on another server instance merely waits for the probation.
+      // If this fails, the next startup on another server instance only has to wait for the probation.
       this.#winGeneration([], true).catch(() => undefined),
       new Promise<void>((resolve) => (limit = this.#options.clock.setTimer(CLOSE_LIMIT_MS, resolve))),
     ]);
@@ -246,7 +247,10 @@ export class BucketOwnership {
     await this.#options.generations.prune();
   }
 
-  /** Advances until a token of this call wins. Returns the deletable candidates, or undefined if none won. */
+  /**
+   * Advances until one of this call's tokens wins. Returns the deletable candidates, or undefined if no token
+   * won.
+   */
   async #winGeneration(
     candidates: readonly string[],
     exactEnds: boolean,
@@ -331,7 +335,7 @@ export class BucketOwnership {
       if (expected.some((end) => end.endOffset > (stored.get(partitionKey(end))?.endOffset ?? Infinity)))
         throw await this.#block(state, 'lost');
     }
-    // A new server may be behind the bucket, so the next poll inspects the bucket at once.
+    // A new server may be stale, so make the next poll inspect the bucket immediately.
     if (this.#verifiedInstance !== undefined)
       this.#seen = { generation: state.generation, sinceMs: -Infinity };
     if (this.#broker !== undefined) await tables.vouch(state, this.#broker.session());
@@ -340,7 +344,7 @@ export class BucketOwnership {
   }
 
   /**
-   * A physical copy cannot be told from its original after a restart or failover. The only evidence is
+   * A physical copy is indistinguishable from its original after a restart or failover. The only evidence is
    * whether the original still advances, so a new server instance watches the bucket first.
    */
   async #hasPassedProbation(state: OwnershipState, head: Generation): Promise<boolean> {

@@ -1,4 +1,4 @@
-// More seeds: `SEEDS=500`, from `FIRST_SEED=1` on.
+// Set `SEEDS=500` and `FIRST_SEED` to run more seeds.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { simulateCopies, type EventKind } from './copy-simulation.ts';

@@ -1,14 +1,12 @@
-// The cluster simulation's second scenario: the database is copied, restored and failed over, while requests
-// fail and brokers crash. ../simulation.ts covers leader changes on a single database.
+// A cluster simulation in which the database is copied, restored and failed over while requests fail and
+// brokers crash. All random choices derive from the seed.
 //
-// The checker requires that:
-//   - the database that owns the bucket references only objects that exist;
-//   - so does every backup that is younger than the grace period;
-//   - a copy never serves while the original is healthy, and a logical copy never serves at all;
-//   - an acknowledged batch is in the final log, unless the operator was told of a loss and accepted it;
-//   - a cluster that has lost nothing is never blocked.
-//
-// Everything is drawn from the seed.
+// The checker verifies that:
+// - the database that owns the bucket references only objects that exist;
+// - the same holds for every backup that is younger than the grace period;
+// - a copy never serves while the original is healthy, and a logical copy never serves at all;
+// - an acknowledged batch is in the final log, unless a loss was reported and the operator accepted it;
+// - a cluster that has lost nothing is never blocked.
 import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
 import { batchPositions } from '@moldau/protocol/records/batch-positions.ts';
 import { SimulatedObjectStore } from '@moldau/runtime/simulated/simulated-object-store.ts';
@@ -254,7 +252,7 @@ class CopySimulation {
     await database.finishTakeover(generation, token);
   }
 
-  /** Clients move to other brokers. Only appends that their database has are still protected. */
+  /** Moves clients to other brokers. Only the appends that exist in the new database must survive. */
   async #switchTo(brokers: SimulatedBrokers, ends?: readonly LogEnd[]): Promise<void> {
     this.#strays = [...this.#strays.filter((stray) => stray !== brokers), this.#production];
     this.#production = brokers;

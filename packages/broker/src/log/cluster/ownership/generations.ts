@@ -13,9 +13,12 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
 import type { LogEnd, OwnershipState, ServerIdentity } from './ownership-tables.ts';
 
-/** Generations that pruning keeps. It must exceed the longest gap between two that list the log ends. */
+/**
+ * The number of generations that pruning keeps. It must exceed the longest gap between generations that list
+ * the log ends.
+ */
 const KEPT_GENERATIONS = 64;
-/** Pruning waits for this many surplus generations, which then cost one request. */
+/** Pruning waits for this many surplus generations and deletes them in one request. */
 const PRUNE_BATCH = 32;
 const DIGITS = 16;
 /** The object store returns at most this many keys per request. */
@@ -44,7 +47,7 @@ export interface Generation {
   readonly endsDue: number;
 }
 
-/** Whether the database wrote `head`. It may have crashed before it recorded that it won. */
+/** Returns true if the database wrote `head`, even if it crashed before recording the win. */
 export function isWrittenBy(head: Generation, state: OwnershipState): boolean {
   if (head.generation === state.generation) return head.token === state.token;
   return head.generation === state.generation + 1 && head.token === state.nextToken;

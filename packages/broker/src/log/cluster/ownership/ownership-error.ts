@@ -1,4 +1,4 @@
-// The errors of a broker whose database does not own the bucket prefix, and what they tell the operator.
+// Errors for a broker whose database does not own the bucket prefix, with instructions for the operator.
 import type { BlockReason } from './ownership-tables.ts';
 
 /**

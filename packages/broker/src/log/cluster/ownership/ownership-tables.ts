@@ -1,9 +1,9 @@
-// The database's side of bucket ownership, as an interface: PostgreSQL in production
-// (postgres-ownership.ts), memory in simulations (simulated-ownership.ts).
+// The database interface of the bucket ownership protocol. Implemented by PostgresOwnership and
+// SimulatedDatabase.
 //
-// Invariants: every method is atomic; a method that writes resolves only when the write is durable.
+// Invariants: every method is atomic. A method that writes resolves only once the write is durable.
 
-/** Tells a database from its copies. */
+/** Distinguishes a database from its copies. */
 export interface ServerIdentity {
   /** Differs in a logical copy (pg_dump, logical replication). A physical copy has the same value. */
   readonly database: string;
@@ -18,12 +18,13 @@ export interface ServerIdentity {
 /**
  * Why brokers must not start on a database.
  *
- * - `behind`     the bucket has a generation that the database did not write
- * - `copy`       the database is a logical copy of the owner
- * - `lost`       a broker found that the database lacks something that it had acknowledged
- * - `unproven`   an asynchronous standby was promoted, and a broker that could tell what it lacks is dead
- * - `read-only`  the database was used for a drill
- * - `takeover`   a takeover began and did not finish
+ * - `behind`: the bucket has a generation that the database did not write.
+ * - `copy`: the database is a logical copy of the owner.
+ * - `lost`: a broker found that the database lacks acknowledged data.
+ * - `unproven`: an asynchronous standby was promoted, and a broker that could have detected data loss has
+ *   died.
+ * - `read-only`: the database was used for a recovery drill.
+ * - `takeover`: a takeover began and did not finish.
  */
 export type BlockReason = 'behind' | 'copy' | 'lost' | 'unproven' | 'read-only' | 'takeover';
 

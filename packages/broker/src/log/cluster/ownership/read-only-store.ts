@@ -1,4 +1,4 @@
-// The object store of a broker in read-only mode. No write request leaves the process, whatever the log does.
+// Wraps an object store for read-only mode and rejects every write.
 import { ObjectStoreError, type ObjectStore } from '@moldau/runtime';
 
 export function readOnlyStore(objects: ObjectStore): ObjectStore {

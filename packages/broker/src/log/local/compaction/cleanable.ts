@@ -1,31 +1,33 @@
-// What of a log may be compacted, and whether it is worth it, by Kafka's rules.
+// Determines the cleanable range of a log and whether compaction is due, using Kafka's rules.
 //
 //   log start            first dirty                 first uncleanable              end
-//       |------ clean -------|------- cleanable ----------|---- not yet ------------|
+//       |------ clean -------|------- cleanable ----------|------ uncleanable ------|
 //
-//   not yet    the active segment; what lies at or above the last stable offset; segments with a record that is younger than min.compaction.lag.ms
-//   worth it   cleanable / (clean + cleanable) bytes > min.cleanable.dirty.ratio, or a record in there is older than max.compaction.lag.ms
+// - A segment is uncleanable if it is active, extends past the last stable offset, or has a record younger
+//   than `min.compaction.lag.ms`.
+// - Compaction is due if cleanable / (clean + cleanable) bytes exceeds `min.cleanable.dirty.ratio`, or if a
+//   cleanable record is older than `max.compaction.lag.ms`.
 //
-// Whole segments only: all bounds are bounds of segments. What is durable and not in its segment's file yet counts too: it is written before compaction begins.
+// All boundaries are segment boundaries. Durable batches that are not yet flushed are included, because
+// compaction flushes them first.
 import type { LogState } from '../partition/log-state.ts';
 import type { Segment } from '../segment/segment.ts';
 
 export interface Cleanable {
   readonly log: LogState;
   readonly firstDirty: number;
-  /** Compaction ends here. */
   readonly endOffset: number;
   readonly cleanBytes: number;
   readonly cleanableBytes: number;
-  /** 0 to 1; 0 for an empty log. */
+  /** From 0 to 1. An empty log has 0. */
   readonly ratio: number;
   readonly isDue: boolean;
 }
 
-/** Looks at the log as it is at `nowMs`. @throws DiskError, LogError */
+/** @throws DiskError or LogError */
 export async function cleanableOf(log: LogState, nowMs: number): Promise<Cleanable> {
   const firstDirty = Math.max(log.startOffset, log.compaction.cleanedTo);
-  // Most logs have nothing: they are not even looked for on the disk.
+  // Most logs have nothing to clean. Return without listing their segments.
   if ((log.segments.active?.baseOffset ?? 0) <= firstDirty)
     return {
       log,
@@ -61,7 +63,7 @@ export async function cleanableOf(log: LogState, nowMs: number): Promise<Cleanab
   return { log, firstDirty, endOffset, cleanBytes, cleanableBytes, ratio, isDue };
 }
 
-/** All segments but the active one, each with the offset where the next begins. */
+/** Returns all segments except the active one, each with the base offset of the next segment. */
 export function sealedSegments(log: LogState): { readonly segment: Segment; readonly end: number }[] {
   const { known } = log.segments;
   return known.slice(0, -1).map((segment, i) => ({ segment, end: known[i + 1]!.baseOffset }));

@@ -1,8 +1,6 @@
-// The segment that compaction writes aside: what is left of several, in large writes.
+// Writes the surviving batches of one or more segments to a `.log.cleaned` file, in large blocks.
 //
-//   batches -> a block of memory, copied -> 00000000000000000000.log.cleaned
-//
-// Must stay true: once `finish` resolves, all of it is durable but the names.
+// Invariants: once `finish` resolves, the file contents are durable. The directory entries are not yet.
 import { DiskError } from '@moldau/runtime';
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@moldau/protocol/records/batch-header.ts';
 
@@ -15,14 +13,14 @@ import { SegmentProgress } from '../segment/segment-progress.ts';
 import { writeAborted } from '../segment/transaction-index-file.ts';
 
 const BLOCK_BYTES = 1024 * 1024;
-/** Buffers in one write: what the systems take at a time. */
+/** The maximum number of buffers per write (IOV_MAX). */
 const BLOCK_BATCHES = 1024;
 
 export class CleanedWriter {
   readonly segment: Segment;
-  /** Something of what was read is not in here, or not as it was. */
+  /** True if a batch was removed or rewritten. */
   changed = false;
-  /** The transactions that readers have to be told of still. */
+  /** The aborted transactions that consumers still need. */
   readonly aborted: AbortedTransaction[] = [];
   readonly #log: LogState;
   #block = new Uint8Array(0);
@@ -34,12 +32,12 @@ export class CleanedWriter {
     this.segment = Segment.cleaned(log.context.files, log.folder, baseOffset);
   }
 
-  /** Bytes of all batches so far. */
+  /** Total size of the batches added so far. */
   get size(): number {
     return this.segment.written.size + this.#used;
   }
 
-  /** Takes a copy of the batch at `at`. */
+  /** Appends a copy of the batch at `at`. */
   async add(bytes: Uint8Array, at: number, size: number): Promise<void> {
     if (this.#used + size > this.#block.length || this.#batches.length === BLOCK_BATCHES) {
       await this.#write();
@@ -62,7 +60,7 @@ export class CleanedWriter {
     await this.#write();
     this.#block = new Uint8Array(0);
     await this.#guarded(async () => {
-      // Also where nothing is left: an empty segment keeps its place until it is put together with a neighbour.
+      // Create the file even if it is empty. An empty segment stays until it is merged with a neighbor.
       await segment.prepareToWrite();
       if (this.aborted.length > 0) await writeAborted(segment, 0, this.aborted);
       await segment.indexes.write(true);
@@ -75,7 +73,7 @@ export class CleanedWriter {
     segment.dropIndexes();
   }
 
-  /** It is not wanted: frees the disk space. What cannot be removed now goes when the folder is looked through the next time. */
+  /** Deletes the unused files. If that fails, the next directory scan deletes them. */
   async remove(): Promise<void> {
     await this.segment.destroy().catch(() => {});
   }
@@ -87,7 +85,7 @@ export class CleanedWriter {
     this.#used = 0;
   }
 
-  /** A full disk leaves the log as it is, for a later time; any other failure of a write is one of the engine. */
+  /** A full disk only aborts the compaction. Any other write error fails the engine. */
   async #guarded(work: () => Promise<void>): Promise<void> {
     try {
       await work();

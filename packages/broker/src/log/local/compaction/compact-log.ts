@@ -1,13 +1,18 @@
-// Compacts one log: reads what is dirty into a key map, then writes all segments up to there anew without what the map says is superseded.
+// Compacts one log of the local engine. Builds a key map from the dirty segments, then rewrites all segments
+// up to that point without the superseded records. If the keys do not fit in the map, it makes further
+// passes.
 //
-//   log       | clean ......... | dirty, fits into the map | dirty, does not | not cleanable yet |
-//   pass 1      read and written  keys noted, then written
-//   pass 2      read and written ..........................  keys noted ...
+//   log      | clean ...... | dirty, fits the map | dirty, does not fit | uncleanable |
+//   pass 1     rewritten      mapped, rewritten
+//   pass 2     rewritten ...................        mapped, rewritten
 //
-// Before the first swap a checkpoint makes durable that these segments are complete and will have gaps: nothing in the write-ahead log needs them then.
+// Before the first swap, a checkpoint records that these segments are complete and may have offset gaps. WAL
+// recovery then no longer depends on them.
 //
-// Must stay true: memory is the key map, a few blocks and one batch; the log can be read, written, shortened and closed meanwhile; what was not swapped in
-// leaves the log as it was.
+// Invariants:
+// - Memory use is the key map, a few blocks and one batch.
+// - The log can be read, appended to, truncated from the start and closed during compaction.
+// - Output that is not swapped in leaves the log unchanged.
 import { DiskError } from '@moldau/runtime';
 
 import { LogError, type CompactionResult } from '../../partition-log.ts';
@@ -24,10 +29,13 @@ import { Slices } from '../../compaction/slices.ts';
 import { swapIn, type SwapOutcome } from './swap.ts';
 import { TransactionFates } from '../../compaction/transaction-fates.ts';
 
-/** The log went away, or the store is closing: what was begun is left. */
+/** Thrown to stop a compaction when the log is closed or compaction is disabled. */
 class Abandoned extends Error {}
 
-/** @throws LogError `CORRUPT`, `IO`, `NO_SPACE`: the log is as it was, or compacted in part; `FAILED`: the engine has stopped */
+/**
+ * @throws LogError `CORRUPT`, `IO` or `NO_SPACE` (the log is unchanged or partially compacted), or `FAILED`
+ *   (the engine has stopped)
+ */
 export function compactLog(log: LogState, nowMs: number): Promise<CompactionResult> {
   return log.compaction.run(() => compactNow(log, nowMs));
 }
@@ -53,7 +61,7 @@ async function compactNow(log: LogState, nowMs: number): Promise<CompactionResul
   }
 }
 
-/** Segments that become one. */
+/** Segments that are compacted into one. */
 interface Group {
   readonly replaced: Segment[];
   end: number;
@@ -64,7 +72,7 @@ class LogCompaction {
   readonly #log: LogState;
   readonly #nowMs: number;
   readonly #cleaner: BatchCleaner;
-  /** Where the batch lies that is looked at. */
+  /** The location of the current batch, for log messages. */
   #place: { readonly segment: Segment; readonly position: number } | undefined;
   readonly #scratch = new Scratch();
   #bytesBefore = 0;
@@ -112,7 +120,7 @@ class LogCompaction {
       });
       passes += 1;
       if (passes > 1) this.#bytesBefore = before;
-      // Retention took segments away meanwhile: all that is left is looked at the next time.
+      // Retention deleted segments during the pass. The next compaction handles the rest.
       if (!whole) break;
       cleanedTo = mappedTo;
       log.compaction.reached(cleanedTo);
@@ -129,12 +137,12 @@ class LogCompaction {
   }
 
   /**
-   * Sees that a durable checkpoint covers all segments that are complete by now, and says that they may have gaps below `endOffset`. Resolves to
-   * where those segments end.
+   * Waits for a checkpoint that covers all sealed segments and allows gaps below `endOffset`. Returns the end
+   * offset of those segments.
    */
   async #coverBy(endOffset: number): Promise<number> {
     const log = this.#log;
-    // It will have a file once everything that is durable now has been written.
+    // This segment will have a file once all currently durable batches are flushed.
     const newest = log.segments.find(log.durableEndOffset - 1);
     log.compaction.mayHaveGapsBelow(endOffset);
     await log.aborted.agreed();
@@ -148,7 +156,9 @@ class LogCompaction {
     return new KeyMap(dedupeBufferBytes, dedupeLoadFactor, offsets);
   }
 
-  /** Notes the keys from `from` on. Resolves to where the map knows all: `endOffset`, unless it is full before. */
+  /**
+   * Adds the keys from `from` on to the map. Returns the offset at which the map filled up, or `endOffset`.
+   */
   async #fill(keys: KeyMap, from: number, endOffset: number): Promise<number> {
     const log = this.#log;
     const fates = new TransactionFates(await log.aborted.find(from, endOffset));
@@ -169,7 +179,9 @@ class LogCompaction {
     return endOffset;
   }
 
-  /** Writes all segments that begin below `rules.mappedTo` anew. False when some of them were taken out of the log meanwhile. */
+  /**
+   * Rewrites all segments that start below `rules.mappedTo`. Returns false if some were deleted concurrently.
+   */
   async #rewrite(rules: FilterRules): Promise<boolean> {
     const log = this.#log;
     const segments = this.#segmentsFrom(0, rules.mappedTo);
@@ -201,7 +213,7 @@ class LogCompaction {
     return group === undefined ? whole : (await this.#putInPlace(group)) && whole;
   }
 
-  /** False when some of the segments are not in the log any more. */
+  /** Swaps in the group's cleaned segment. Returns false if some of its source segments have been deleted. */
   async #putInPlace({ replaced, end, cleaned }: Group): Promise<boolean> {
     const swap: { outcome: SwapOutcome } = { outcome: 'not begun' };
     try {
@@ -209,7 +221,7 @@ class LogCompaction {
       this.#goOn();
       for (const segment of replaced) this.#bytesBefore += segment.written.size;
       this.#bytesAfter += cleaned.segment.written.size;
-      // A single segment of which all is left stays as it is.
+      // A single unchanged segment needs no swap.
       if (replaced.length === 1 && !cleaned.changed) return true;
       const { segment, aborted } = cleaned;
       await this.#log.io.run(() =>
@@ -219,7 +231,7 @@ class LogCompaction {
       );
       return swap.outcome === 'done';
     } finally {
-      // Once it has begun, the new files are what counts, whatever has failed.
+      // Once the swap has begun, recovery needs the new files, so keep them even after a failure.
       if (swap.outcome === 'not begun') await cleaned.remove();
     }
   }

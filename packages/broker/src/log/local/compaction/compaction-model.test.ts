@@ -1,5 +1,5 @@
-// Random histories of records, tombstones and transactions, compacted again and again, against a model that knows the rules and nothing of files; and the
-// power cut, or the process killed, at any call of the disk meanwhile.
+// Compacts random histories of records, tombstones and transactions, and compares the result with a model.
+// Also injects power failures and process crashes at random disk operations.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
@@ -18,10 +18,10 @@ import {
 import { FILES_ONLY, compactedWorld } from './compacted-world.ts';
 
 const SEEDS = 15;
-/** `COMPACTION_CRASH_SEEDS=200 COMPACTION_CUTS=30 node --test ...` tries more. */
+/** For a longer run, set `COMPACTION_CRASH_SEEDS=200 COMPACTION_CUTS=30`. */
 const FIRST_SEED = Number(process.env['COMPACTION_FIRST_SEED'] ?? 1);
 const CRASH_SEEDS = Number(process.env['COMPACTION_CRASH_SEEDS'] ?? 5);
-/** Each history is cut short at so many calls of the disk. */
+/** The number of crash points per history. */
 const CUTS = Number(process.env['COMPACTION_CUTS'] ?? 5);
 
 interface Run {
@@ -35,13 +35,13 @@ interface Run {
 async function begin(seed: number): Promise<Run> {
   const random = new SeededRandom(seed);
   const config = { ...COMPACTED, segmentBytes: 600 + random.integer(3000), deleteRetentionMs: 40 };
-  // Half of the logs are written straight to their segments: frames of the write-ahead log point there.
+  // Half of the logs use direct writes, so that WAL frames refer to their segments.
   const settings = random.chance(0.5) ? FILES_ONLY : { ...FILES_ONLY, directMinBytes: 1 };
   const { world, log, writer } = await compactedWorld(config, seed, settings);
-  // And another partition holds on to all of the write-ahead log.
+  // A second partition pins the entire WAL.
   (await world.open(1)).append([batchAt(0)]);
   await world.settle(50);
-  // From so small that it takes a pass for a few keys, to plenty.
+  // The key map ranges from a few keys to all of them.
   world.cleaner = {
     ...world.cleaner,
     dedupeBufferBytes: random.chance(0.5) ? 24 * (5 + random.integer(15)) : 10_000,
@@ -96,7 +96,10 @@ describe('compaction of random histories', () => {
 });
 
 describe('a compaction that is cut short', () => {
-  /** Runs to the call numbered `cutAt` of the disk within the compaction, and on from there. Resolves to the number of calls when it ended before. */
+  /**
+   * Crashes at the `cutAt`-th disk operation of a compaction and checks the recovery. If the compaction
+   * finishes first, returns its number of operations.
+   */
   async function cutShort(
     seed: number,
     cutAt: number,
@@ -128,7 +131,7 @@ describe('a compaction that is cut short', () => {
     run.log = await world.open(0, run.config);
     writer.reopened(run.log, world.witnesses[0]!);
 
-    // Some segments are old, some new, none is anything else.
+    // Every segment must be either the old or the new version.
     const content = await readContent(world, run.log);
     const all = new Map(before.map((record) => [record.offset, record]));
     for (const record of content.records) assert.deepEqual(record, all.get(record.offset));
@@ -140,7 +143,7 @@ describe('a compaction that is cut short', () => {
       'nothing is left lying about',
     );
 
-    // And another compaction does what was left to do.
+    // A second compaction finishes the work.
     const result = await world.run(run.log.compact(nowMs));
     const cleanedTo = Math.max(result.cleanedTo, 0);
     writer.compacted(cleanedTo, nowMs, run.config.deleteRetentionMs);
@@ -154,7 +157,7 @@ describe('a compaction that is cut short', () => {
       for (let seed = FIRST_SEED; seed < FIRST_SEED + CRASH_SEEDS; seed++) {
         const calls = (await cutShort(seed, Infinity, way)) as number;
         const random = new SeededRandom(seed);
-        // Where a transaction is open from the beginning on there is nothing to do.
+        // There is nothing to compact if a transaction is open from the start.
         const cuts = calls === 0 ? 0 : CUTS;
         for (let i = 0; i < cuts; i++) {
           const cutAt = 1 + random.integer(calls);

@@ -1,10 +1,8 @@
-// How far compaction has come with one log, as its checkpoint keeps it, and that there is one compaction of the log at a time.
+// Tracks the compaction progress of one log, as stored in its checkpoint, and serializes its compactions.
 //
-//   log   | cleaned ............ | dirty ...........
-//         0                      cleanedTo
-//         segments that begin below gapsBelow may have gaps between their offsets; gapsBelow >= cleanedTo while one runs
-//
-// Must stay true: both only grow; `gapsBelow` is durable before the first segment with gaps is put in place.
+// Invariants:
+// - `cleanedTo` and `gapsBelow` never decrease. During a compaction, `gapsBelow >= cleanedTo`.
+// - `gapsBelow` is durable before the first segment with gaps is installed.
 import type { CompactionMark } from '../checkpoint-file.ts';
 
 export class CompactionProgress {
@@ -17,17 +15,17 @@ export class CompactionProgress {
     this.#gapsBelow = mark?.gapsBelow ?? 0;
   }
 
-  /** Everything below has been compacted. */
+  /** All offsets below this have been compacted. */
   get cleanedTo(): number {
     return this.#cleanedTo;
   }
 
-  /** For the checkpoint; undefined of a log that was never compacted. */
+  /** The state to checkpoint, or undefined if the log was never compacted. */
   get mark(): CompactionMark | undefined {
     return this.#gapsBelow === 0 ? undefined : { cleanedTo: this.#cleanedTo, gapsBelow: this.#gapsBelow };
   }
 
-  /** The next checkpoint says that segments below `offset` may have gaps. */
+  /** Makes the next checkpoint record that segments below `offset` may have gaps. */
   mayHaveGapsBelow(offset: number): void {
     this.#gapsBelow = Math.max(this.#gapsBelow, offset);
   }
@@ -36,7 +34,7 @@ export class CompactionProgress {
     this.#cleanedTo = offset;
   }
 
-  /** Runs `compaction` behind those that were asked for before. */
+  /** Runs `compaction` after any earlier ones. */
   run<Result>(compaction: () => Promise<Result>): Promise<Result> {
     const result = this.#running.then(compaction, compaction);
     this.#running = result.catch(() => {});

@@ -1,4 +1,4 @@
-// When logs are compacted, and how that goes together with everything else that happens to them.
+// Compaction triggers, and compaction running concurrently with other log operations.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
@@ -19,7 +19,7 @@ import { compactedWorld } from './compacted-world.ts';
 
 const RETENTION = COMPACTED.deleteRetentionMs;
 
-/** One record a batch, of some hundred bytes; the clock goes on by a millisecond with each. */
+/** Appends `count` single-record batches that cycle through `keys` keys. */
 async function fill(world: LogWorld, writer: KeyedWriter, count: number, keys: number): Promise<void> {
   for (let i = 0; i < count; i++) writer.write({ records: [[`key-${i % keys}`, `${i} ${'.'.repeat(60)}`]] });
   await world.settle(50);
@@ -36,7 +36,7 @@ async function segments(world: LogWorld, folder = 'topic-0'): Promise<number[]> 
     .map((name) => Number(name.slice(0, 20)));
 }
 
-/** A moment of the world's time. */
+/** Waits for a moment of simulated time. */
 function pause(world: LogWorld): Promise<void> {
   return new Promise((resolve) => world.scheduler.clock.setTimer(0.05, resolve));
 }
@@ -102,7 +102,7 @@ describe('compaction', () => {
         tailMaxBytes: 0,
         directMinBytes: 1,
       });
-      // Another partition holds on to all frames.
+      // A second partition pins all WAL frames.
       (await world.open(1)).append([batchAt(0)]);
       for (let i = 0; i < 50; i++) await fill(world, writer, 2, 3);
       assert(world.count('writeDurably /data/log/topic-0/') > 3, 'batches went straight to the segments');
@@ -132,9 +132,9 @@ describe('compaction', () => {
   it('leaves records that are younger than min.compaction.lag.ms', async () => {
     const { world, log, writer } = await compactedWorld({ ...COMPACTED, minCompactionLagMs: 500 });
     await fill(world, writer, 40, 2);
-    // Timestamps are 1000 and the offset.
+    // Each timestamp is 1000 plus the offset.
     const result = await world.run(log.compact(1520));
-    // The segment of 14 to 20 is just old enough.
+    // The segment with offsets 14 to 20 is just old enough.
     assert.equal(result.cleanedTo, 21);
   });
 
@@ -214,7 +214,7 @@ describe('while a log is compacted', () => {
         const compacting = compact(world, log).finally(() => {
           state.running = false;
         });
-        // Four readers, each from its place on, round and round.
+        // Four consumers read in a loop, each from its own start offset.
         const readers = [0, 13, 37, 55].map(async (start) => {
           for (let offset = start; state.running;) {
             const slice = await log.read(offset, {
@@ -342,7 +342,7 @@ describe('in the background', () => {
       opened.push(await world.open(i, config));
       writers.push(new KeyedWriter(opened[i]!, world.witnesses[i]!));
     }
-    // The first wait was set before: a new store looks at the backoff of now.
+    // Reopen the store, because its first timer was set with the old backoff.
     await world.reopen();
     for (const [i, config] of configs.entries()) {
       opened[i] = await world.open(i, config);
@@ -366,7 +366,7 @@ describe('in the background', () => {
       { ...COMPACTED, minCleanableDirtyRatio: 1 },
       { ...COMPACTED, deletes: true, compacts: false },
     ]);
-    // Timestamps begin at 1000: too old in 2500 ms.
+    // Timestamps start at 1000, so the records exceed the lag in 2500 ms.
     const maxCompactionLagMs = world.scheduler.clock.now() + 1500;
     all[2]!.configure({ ...COMPACTED, minCleanableDirtyRatio: 1, maxCompactionLagMs });
     for (const writer of writers) await fill(world, writer, 40, 2);
@@ -409,7 +409,7 @@ describe('in the background', () => {
     view.setInt32(BATCH_LAST_OFFSET_DELTA_AT, 2);
     view.setInt32(BATCH_CRC_AT, batchComputedCrc(bytes, 0));
     log.append([{ bytes, baseOffset: offset, lastOffset: offset + 2, leaderEpoch: 0, maxTimestamp: 1 }]);
-    // The same keys do not come again: of each the newest that can be read must stay.
+    // Use a different key from now on. The latest readable record of each earlier key must survive.
     for (let i = 0; i < 40; i++) {
       const next = log.endOffset;
       const other = buildBatch({
@@ -465,7 +465,7 @@ describe('in the background', () => {
     const begun = world.scheduler.clock.now();
     const { bytesBefore } = await compact(world, log);
     const took = world.scheduler.clock.now() - begun;
-    // Read twice: for the keys, then to be written.
+    // The data is read twice: once for the key map and once for the rewrite.
     assert(
       took > (bytesBefore * 2) / 10 - 100 && took < bytesBefore * 0.3,
       `${took} ms for ${bytesBefore} bytes`,

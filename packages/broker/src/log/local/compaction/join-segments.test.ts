@@ -1,4 +1,3 @@
-// Which segments are put together.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 

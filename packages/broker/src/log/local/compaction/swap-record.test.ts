@@ -1,4 +1,3 @@
-// What a start makes of the files that a swap has left, and when it refuses to touch any.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
@@ -11,7 +10,7 @@ import { encodeSwapRecord, finishSwaps, type SwapRecord } from './swap-record.ts
 const RECORD: SwapRecord = { base: 0, end: 30, bytes: 3, files: ['.log', '.txnindex'] };
 const OTHERS = ['30.log', '30.index', '10.snapshot', '30.snapshot'];
 
-/** Files by short names, `10.log` for `00000000000000000010.log`, each with its own name as content, cut to three bytes. */
+/** Creates 3-byte files from short names, such as `10.log` for `00000000000000000010.log`. */
 async function folder(names: readonly string[], record: Uint8Array | undefined): Promise<SimulatedDisk> {
   const disk = new SimulatedDisk();
   await disk.makeDirectory('/p');

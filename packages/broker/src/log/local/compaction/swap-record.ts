@@ -1,15 +1,17 @@
-// The record of a swap: segments of a log are being replaced by the one that compaction has written. It is what makes the swap one step, whenever
-// the process ends.
+// The `.swap` file makes the replacement of segments by their compacted version atomic across crashes.
 //
-//   00000000000000000000.log.cleaned .index.cleaned ...      what takes the place, synced
-//   00000000000000000000.swap                                 { "base": 0, "end": 3000, "bytes": 700, "files": [".log", ".txnindex"] }
-//   00000000000000000000.log, ...1000.log, ...2000.log        what goes: all that begin from `base` to before `end`
+//   00000000000000000000.log.cleaned, .index.cleaned ...   the new segment, synced
+//   00000000000000000000.swap                              { "base": 0, "end": 3000, "bytes": 700, "files":
+//                                                          [...] }
+//   00000000000000000000.log, ...1000.log, ...2000.log     the old segments, with base offsets in [base, end)
 //
-//   no record            the swap has not begun: the old segments count, `.cleaned` files go
-//   record               it has: it is finished, however much of it has been done
+// If there is no swap file, recovery keeps the old segments and deletes the `.cleaned` files. Otherwise it
+// finishes the swap.
 //
-// Must stay true: a record is durable before an old file is touched, and gone, durably, only after all new files have their names durably; a `.cleaned` file
-// that the record names and that is not there any more has its final name already.
+// Invariants:
+// - The swap file is durable before any old file is touched.
+// - It is deleted only after all renames are durable.
+// - If a `.cleaned` file that it lists is missing, that file has already been renamed.
 import type { Disk } from '@moldau/runtime';
 import { readWhole } from '@moldau/runtime/small-files.ts';
 
@@ -19,13 +21,13 @@ import { CLEANED_SUFFIX, SEGMENT_FILES, offsetName, parseOffsetName } from '../p
 type SegmentFile = (typeof SEGMENT_FILES)[number];
 
 export interface SwapRecord {
-  /** The base offset of the new segment, and of the first one that it replaces. */
+  /** The base offset of the new segment and of the first replaced segment. */
   readonly base: number;
-  /** Where the first segment begins that stays. */
+  /** The base offset of the first segment that is not replaced. */
   readonly end: number;
-  /** The size of its .log file. */
+  /** The size of the new `.log` file. */
   readonly bytes: number;
-  /** The files that the new segment needs; its indexes are there too, perhaps. */
+  /** The files that the new segment requires. Its offset and time indexes are optional. */
   readonly files: readonly SegmentFile[];
 }
 
@@ -40,7 +42,10 @@ export function encodeSwapRecord(record: SwapRecord): Uint8Array {
   return Buffer.from(`${JSON.stringify(record)}\n`);
 }
 
-/** A start: finishes the swaps that had begun in the folder, and clears away what others have written aside. @throws LogError CORRUPT, DiskError */
+/**
+ * Finishes the interrupted swaps in a partition directory and deletes leftover temporary files.
+ * @throws DiskError, or LogError `CORRUPT`
+ */
 export async function finishSwaps(disk: Disk, folder: string): Promise<void> {
   let names = await namesIn(disk, folder);
   const bases = [...names].flatMap((name) => RECORD_NAME.exec(name)?.[1] ?? []);
@@ -61,7 +66,7 @@ async function finishSwap(
   const stem = `${folder}/${offsetName(base)}`;
   const waits = (kind: string): boolean => names.has(offsetName(base) + kind + CLEANED_SUFFIX);
   await checkNewSegment(disk, folder, record, waits('.log'));
-  // The record may have been written by a process that did not live to sync it.
+  // The process that wrote the swap file may have crashed before syncing the directory.
   await disk.syncDirectory(folder);
   for (const name of names) {
     const parsed = parseOffsetName(name);
@@ -78,7 +83,7 @@ async function finishSwap(
   await disk.syncDirectory(folder);
 }
 
-/** What is to go must not go before what takes its place is certainly there. */
+/** Verifies the new segment before any old segment is deleted. */
 async function checkNewSegment(
   disk: Disk,
   folder: string,

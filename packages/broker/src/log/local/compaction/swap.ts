@@ -1,13 +1,16 @@
-// Puts the segment that compaction has written in the place of those it was made from, while the log is read and written.
+// Replaces segments with their compacted version while the log is in use.
 //
-//   cleaned files synced -> folder -> record (.swap) -> folder    from here on the swap counts, whatever happens
-//   -> old files: .log.7.deleted -> new files: their names -> folder -> record gone -> folder
-//   -> the list of segments (in memory: one step) -> the old files go after file.delete.delay.ms
+// 1. Sync the directory, then durably write the `.swap` file. This commits the swap.
+// 2. Rename the old files to `.N.deleted` and the new files to their final names.
+// 3. Delete the `.swap` file, syncing the directory before and after.
+// 4. Update the in-memory segment list. The old files are deleted after `file.delete.delay.ms`.
 //
-// A reader that has an old segment goes on with it: its files are there under other names. One that comes later finds the new one.
+// A reader that holds an old segment keeps reading the renamed files. Later readers find the new segment.
 //
-// Must stay true: to be called as a piece of the log's file work; a durable checkpoint covers all that is replaced, and says that there may be gaps; once the
-// record may be on the disk, any failure ends the engine: only a start can tell what became of it.
+// Invariants:
+// - The caller holds the log's I/O mutex.
+// - A durable checkpoint covers the replaced segments and allows gaps in them.
+// - Once the swap file may be on disk, any error fails the engine. Only recovery can determine the outcome.
 import { DiskError } from '@moldau/runtime';
 
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
@@ -19,15 +22,17 @@ import { destroyLater } from '../partition/retention.ts';
 import { replaceWhole } from '@moldau/runtime/small-files.ts';
 import { encodeSwapRecord, swapRecordPath } from './swap-record.ts';
 
-/** `begun`: the record may be on the disk. */
+/** 'begun' means that the swap file may be on disk. */
 export type SwapOutcome = 'not begun' | 'begun' | 'done';
 
-/** Old files of several swaps may be waiting at a time. */
+/** Makes the names unique, because old files of several swaps can await deletion. */
 let retiredNumber = 0;
 
 /**
- * Does nothing when the segments are not all in the log any more. `aborted`: what the `.txnindex` of `cleaned` holds. `tell` is told how far it
- * has come: not at all, at first. @throws DiskError `NO_SPACE` when it has not begun; LogError `FAILED`
+ * Does nothing if any of the replaced segments has left the log.
+ * @param aborted the entries of the cleaned segment's `.txnindex`
+ * @param onProgress called with 'begun' and then with 'done'
+ * @throws DiskError `NO_SPACE` if the swap has not begun, or LogError `FAILED`
  */
 export async function swapIn(
   log: LogState,
@@ -51,13 +56,13 @@ export async function swapIn(
     before += segment.written.size;
     log.context.cache.forget(segment);
   }
-  // Readers must not be given records from memory of whose transactions the index says nothing any more.
+  // Drop cached copies, which may contain aborted records whose index entries were just removed.
   log.context.memory.released(log.tail.evictTo(log.tail.writtenBelow(end)), 0);
   log.resized(cleaned.written.size - before);
   destroyLater(log, replaced);
 }
 
-/** Makes the record durable: from then on the swap counts. */
+/** Durably writes the swap file, which commits the swap. */
 async function record(log: LogState, cleaned: Segment, end: number, begun: () => void): Promise<void> {
   const { disk } = log.context;
   const { baseOffset: base } = cleaned;
@@ -96,7 +101,7 @@ async function moveFiles(log: LogState, replaced: readonly Segment[], cleaned: S
   }
 }
 
-/** A failure of the engine, even where the disk was only full. */
+/** Fails the engine, even if the cause is only a full disk. */
 function failed(log: LogState, error: unknown): LogError {
   const message = `replacing segments of ${log.folder} failed: ${(error as Error).message}`;
   return log.context.writeFailed(new Error(message, { cause: error }));

@@ -7,7 +7,7 @@ import { FOLDER, KB, LogWorld, TEST_CONFIG, batchAt } from '../log-fixture.ts';
 import type { LocalPartitionLog } from './local-partition-log.ts';
 import { ABORTED_ENTRY_BYTES, decodeAborted, encodeAborted } from '../segment/transaction-index.ts';
 
-/** Appends a batch and, for all the log knows, the marker that aborts it. */
+/** Appends two batches and records the second as the abort marker of the first. */
 function abort(log: PartitionLog, producerId = 1): AbortedTransaction {
   const firstOffset = log.endOffset;
   log.append([batchAt(firstOffset)]);

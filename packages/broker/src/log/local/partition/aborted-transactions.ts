@@ -1,12 +1,16 @@
-// The aborted transactions of one partition: all of them in the `.txnindex` files of their markers' segments, the newest in memory too.
+// The aborted transactions of one partition. Each is stored in the `.txnindex` file of the segment that holds
+// its marker. The newest are also kept in memory.
 //
-//   markers:    ...... in files ......... | .... in files and in memory .... | .... in memory, not settled yet ....
-//                                     recentFrom                          stored
+//   markers:  ... files only ... | ... files and memory ... | ... memory only ...
+//                            recentFrom                   stored
 //
-// Where files lack entries a replay finds them again: entries are durable before the producers' snapshot is from which the next replay begins. What
-// files hold of markers at or behind where the replay began is cut off at their first use: it is found again, if it was true.
+// Entries are made durable before the producer snapshot that the next replay starts from, so replay rebuilds
+// any missing entries. File entries at or after the replay's start offset are truncated on first use, because
+// the replay has recreated the valid ones.
 //
-// Must stay true: an abort marker that a reader may pass has its entry; memory is bounded by what is not settled and a number of entries.
+// Invariants:
+// - Every abort marker that is visible to consumers has an entry.
+// - Memory holds the unsynced entries, plus at most RECENT_ENTRIES older ones.
 import { LogError } from '../../partition-log.ts';
 import { AbortedSearch } from '../../aborted-search.ts';
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
@@ -18,27 +22,32 @@ import type { Segment } from '../segment/segment.ts';
 import type { Serial } from '../../serial.ts';
 import { countAborted, walkAborted, writeAborted } from '../segment/transaction-index-file.ts';
 
-/** So many entries stay in memory although they are in files: readers near the end of the log need no file. */
+/**
+ * The number of stored entries to keep in memory, so that reads near the end of the log need no file access.
+ */
 const RECENT_ENTRIES = 256;
 
 export class AbortedTransactions {
   readonly #segments: SegmentList;
-  /** The partition's work on files. */
+  /** The partition's I/O mutex. */
   readonly #io: Serial;
   readonly #logger: LogLogger | undefined;
-  /** By marker: every one from `#recentFrom` on. */
+  /** All entries with markers from `#recentFrom` on, in marker order. */
   #recent: AbortedTransaction[] = [];
   #recentFrom = 0;
-  /** So many of them, the oldest, are in files. */
+  /** The number of entries at the front of `#recent` that are in files. */
   #stored = 0;
-  /** The newest segment with an index. */
+  /** The newest segment that has an index, with its entry count. */
   #newest: AbortedMark | undefined;
-  /** The same, as the last checkpoint has it. */
+  /** The value of `#newest` at the last checkpoint. */
   readonly #expected: AbortedMark | undefined;
-  /** Up to here that checkpoint covers the indexes; what a newer snapshot covers was synced too. */
+  /**
+   * The checkpoint covers the indexes up to this offset. Entries covered by a newer snapshot were also
+   * synced.
+   */
   readonly #checkpointed: number;
   #replayedFrom = 0;
-  /** Files are known to agree with what the replay found. */
+  /** True once the files have been reconciled with the replay. */
   #agreed = false;
 
   constructor(
@@ -54,34 +63,34 @@ export class AbortedTransactions {
     this.#checkpointed = checkpoint.snapshot?.offset ?? 0;
   }
 
-  /** For the checkpoint: the newest index there is. */
+  /** The newest index, for the checkpoint. */
   get mark(): AbortedMark | undefined {
     return this.#agreed ? this.#newest : this.#expected;
   }
 
-  /** The replay begins at `offset`. */
+  /** Records that replay starts at `offset`. */
   beginReplay(offset: number): void {
     this.#recentFrom = offset;
     this.#replayedFrom = offset;
   }
 
-  /** An abort marker was appended, or replayed. */
+  /** Adds the entry for an appended or replayed abort marker. */
   note(aborted: AbortedTransaction): void {
     this.#recent.push(aborted);
   }
 
-  /** The log ends at `endOffset` again. */
+  /** Drops the entries at or after `endOffset` after a failed commit. */
   truncate(endOffset: number): void {
     while (this.#recent.length > this.#stored && this.#recent.at(-1)!.lastOffset >= endOffset)
       this.#recent.pop();
   }
 
-  /** Compaction is about to begin: files agree with what the replay found before any of them is replaced. */
+  /** Reconciles the files with the replay. Call this before compaction replaces any of them. */
   agreed(): Promise<void> {
     return this.#agreed ? Promise.resolve() : this.#io.run(() => this.#agree());
   }
 
-  /** Compaction: the index of what lies from `from` to before `to` has these entries only, all of which it had. */
+  /** Applies a compaction of the offsets [from, to). `remaining` lists the entries that survived it. */
   compacted(from: number, to: number, left: readonly AbortedTransaction[]): void {
     const markers = new Set(left.map((entry) => entry.lastOffset));
     const isLeft = ({ lastOffset }: AbortedTransaction): boolean =>
@@ -93,7 +102,10 @@ export class AbortedTransactions {
       this.#newest = left.length === 0 ? undefined : { segment: from, entries: left.length };
   }
 
-  /** Those that have records from `fromOffset` to before `upToOffset`, by marker. @throws LogError (rejects) CORRUPT, IO */
+  /**
+   * Returns the transactions that have records in [fromOffset, upToOffset), in marker order.
+   * @throws LogError `CORRUPT` or `IO`
+   */
   find(
     fromOffset: number,
     upToOffset: number,
@@ -104,7 +116,10 @@ export class AbortedTransactions {
     return this.#findInFiles(new AbortedSearch(fromOffset, upToOffset), this.#recentFrom, recent.found);
   }
 
-  /** Puts those whose markers lie below `writtenEnd` into files, durably. To be called as a piece of file work. Returns whether a file was made. */
+  /**
+   * Durably stores the entries with markers below `writtenEnd`. Returns true if a file was created. The
+   * caller must hold the I/O mutex.
+   */
   async store(writtenEnd: number): Promise<boolean> {
     let made = false;
     for (
@@ -166,7 +181,7 @@ export class AbortedTransactions {
         if (await segment.hasAbortedFile())
           await this.#searchSegment(search, segment, Math.min(next, endOffset));
       } catch (error) {
-        // Retention took it away under the reader, and what it has read with it.
+        // Ignore the error if retention deleted the segment, and with it the records, during the read.
         if (!segment.deleted) throw error;
       }
     }
@@ -183,7 +198,10 @@ export class AbortedTransactions {
     throw new LogError('CORRUPT', `${segment.aborted.path} is damaged, and is so after it was made again.`);
   }
 
-  /** Cuts off what the replay has found again, and makes again what should be there and is not. To be called as a piece of file work. */
+  /**
+   * Truncates entries that the replay has recreated, and rebuilds missing indexes. The caller must hold the
+   * I/O mutex.
+   */
   async #agree(): Promise<void> {
     if (this.#agreed) return;
     const from = this.#replayedFrom;
@@ -204,7 +222,10 @@ export class AbortedTransactions {
     this.#agreed = true;
   }
 
-  /** Resolves to how many entries the index of `segment` has then. `expected`: as many it had at the last checkpoint. */
+  /**
+   * Reconciles one segment's index and returns its new entry count.
+   * @param expected its entry count at the last checkpoint
+   */
   async #agreeOn(segment: Segment, expected: number): Promise<number> {
     const from = this.#replayedFrom;
     const exists = await segment.hasAbortedFile();
@@ -212,19 +233,19 @@ export class AbortedTransactions {
     const { count, sound } = exists
       ? await walkAborted(segment, from, () => void (behind += 1))
       : { count: 0, sound: false };
-    // Compaction may have left fewer, and no file when it left none.
+    // Compaction may have reduced the count, or removed the file if no entries remained.
     const lost = count < expected && !(segment.compacted && (sound || !exists));
     if (lost || (exists && !sound && !this.#mayBeTorn(segment, from))) return this.#rebuild(segment, from);
     if (behind > 0 || (exists && !sound)) await writeAborted(segment, count - behind, []);
     return count - behind;
   }
 
-  /** Whether what is no entry may come from a write that never ended: one of entries that the replay has found again. */
+  /** Returns true if invalid bytes could be a torn write of entries that the replay has recreated. */
   #mayBeTorn(segment: Segment, replayedFrom: number): boolean {
     return replayedFrom <= this.#checkpointed && segment.baseOffset >= (this.#expected?.segment ?? 0);
   }
 
-  /** Makes the index of a segment again from the log. Resolves to the number of its entries. */
+  /** Rebuilds a segment's index from the log and returns its entry count. */
   async #rebuild(segment: Segment, endOffset: number): Promise<number> {
     if (segment.deleted) return 0;
     const unstored = this.#recent[this.#stored]?.lastOffset ?? Infinity;

@@ -1,4 +1,4 @@
-// Missing and damaged segments: their partition is out of service, and everything else goes on.
+// Missing or corrupt segments take their own partition offline and no other.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
@@ -16,7 +16,7 @@ async function truncate(world: LogWorld, path: string, size: number): Promise<vo
   await world.run(file.close());
 }
 
-/** Two partitions with 20 batches, stopped in order and started again. */
+/** Creates two partitions with 20 batches each and restarts cleanly. */
 async function restarted(): Promise<LogWorld> {
   const world = await LogWorld.start();
   for (const partition of [0, 1]) appendMany(await world.open(partition), 20);
@@ -25,7 +25,7 @@ async function restarted(): Promise<LogWorld> {
   return world;
 }
 
-/** ... killed with 5 more in the write-ahead log alone. */
+/** Like `restarted`, then appends 5 more batches that are only in the WAL and kills the process. */
 async function killed(): Promise<LogWorld> {
   const world = await restarted();
   for (const partition of [0, 1]) appendMany(await world.open(partition), 5);

@@ -1,11 +1,11 @@
-// A partition whose files are missing, or are not what was written, is out of service: it takes and gives nothing, and all others go on. What it has in the
-// write-ahead log or in memory goes into files of their own, so that nothing else has to be kept for it:
+// Handles partitions whose files are missing or corrupt. Such a partition goes offline and rejects reads and
+// appends. Other partitions are unaffected.
 //
-//     <topic>-<partition>/00000000000000001234.kept     batches, one behind the other, as in a segment
+// Its batches that are only in the WAL or in memory are saved to `<topic>-<partition>/<base offset>.kept`, in
+// segment format, so that the WAL can be freed. `moldau doctor --repair` rebuilds the log from these files
+// and the intact parts of the segments.
 //
-// `moldau doctor --give-up` makes a log of these and of what is whole in the segments.
-//
-// Must stay true: what was acknowledged is in a segment, in such a file, or still in the write-ahead log.
+// Invariants: every acknowledged batch is in a segment, in a `.kept` file or still in the WAL.
 import { DiskError } from '@moldau/runtime';
 import { replaceWhole } from '@moldau/runtime/small-files.ts';
 
@@ -13,7 +13,7 @@ import { LogError } from '../../partition-log.ts';
 import type { LogState } from './log-state.ts';
 import { KEPT_SUFFIX, offsetName } from './partition-files.ts';
 
-/** Whether an error says that files of one partition are not as they should be, and nothing of the disk as a whole. */
+/** Returns true if the error concerns the files of one partition rather than the whole disk. */
 export function isDamage(error: unknown): error is LogError | DiskError {
   return (
     (error instanceof LogError && (error.code === 'CORRUPT' || error.code === 'DAMAGED')) ||
@@ -21,7 +21,10 @@ export function isDamage(error: unknown): error is LogError | DiskError {
   );
 }
 
-/** Does a piece of work on files. What a log out of service has in memory is kept beside its segments instead. @throws what does not mean damage */
+/**
+ * Runs `work` and takes the log offline if it finds corruption. For an offline log, saves the unflushed
+ * batches to a `.kept` file instead. Other errors propagate.
+ */
 export async function unlessDamaged<T>(log: LogState, work: () => Promise<T>): Promise<T | undefined> {
   if (log.damage === undefined) {
     try {
@@ -35,7 +38,10 @@ export async function unlessDamaged<T>(log: LogState, work: () => Promise<T>): P
   return undefined;
 }
 
-/** Writes what is durable and in no segment. @throws DiskError; it may be tried again */
+/**
+ * Writes the durable, unflushed batches to a `.kept` file.
+ * @throws DiskError, which is safe to retry
+ */
 async function keepAside({ tail, folder, context, gone }: LogState): Promise<void> {
   const upTo = tail.durable;
   if (tail.written === upTo || gone) return;

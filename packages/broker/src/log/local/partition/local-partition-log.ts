@@ -1,10 +1,12 @@
-// One partition of the embedded log, as the broker, the group commit and the checkpointer use it: the newest batches in memory, all others in segment files.
+// One partition of the local engine. The newest batches are in memory, and older ones are in segment files.
 //
-//   append   memory only; the group commit makes it durable and calls `committed`
-//   flush    durable batches to the segments, in large writes, unsynced
-//   settle   flush, snapshot, sync: what a checkpoint may count on
+// - `append` only adds to memory. The group commit makes the batches durable and calls `committed`.
+// - `flush` writes durable batches to the segments in large, unsynced writes.
+// - `sync` flushes, stores snapshots and fsyncs, so that a checkpoint can rely on the segments.
 //
-// Must stay true: `durableEndOffset` moves only in `committed`; what a flush writes is durable in the write-ahead log already.
+// Invariants:
+// - Only `committed` advances `durableEndOffset`.
+// - A flush writes only batches that are already durable in the WAL.
 import {
   LogError,
   type AppendedBatch,
@@ -146,7 +148,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
     state.start.answer();
   }
 
-  /** Everything that is not durable is gone. */
+  /** Discards all non-durable batches. */
   discard(error: LogError): void {
     const { state, tail } = this;
     if (state.gone) return;
@@ -190,7 +192,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
     if (offset > durableEndOffset)
       throw new RangeError(`cannot delete ${folder} before ${offset}: it ends at ${durableEndOffset}`);
     await this.#moveStart(offset);
-    // A failure has been told to the store; the segments go with the next retention.
+    // The store has already been notified of a failure. The next retention check retries the deletion.
     this.#dropBelowStart().catch(() => {});
   }
 
@@ -201,7 +203,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
     return this.#dropBelowStart();
   }
 
-  /** Makes the new start durable, then tells the observer. */
+  /** Makes the new start offset durable, then notifies the observer. */
   #moveStart(offset: number): Promise<void> {
     const { refusal, start, context } = this.state;
     if (refusal !== undefined) return Promise.reject(refusal);
@@ -210,11 +212,14 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
     return moved;
   }
 
-  /** Frees the segments below the start; resolves to how many. A checkpoint that does not name them comes first. */
+  /**
+   * Deletes the segments below the start offset and returns their number. First waits for a checkpoint that
+   * no longer refers to them.
+   */
   async #dropBelowStart(): Promise<number> {
     const { state } = this;
     if (!(await hasSegmentBelowStart(state))) return 0;
-    // The start may move on meanwhile; the checkpoint covers this one.
+    // The start offset may advance again, but the checkpoint covers only this value.
     const start = state.startOffset;
     try {
       await state.context.checkpointed(this);
@@ -237,12 +242,15 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
     return compactLog(this.state, nowMs);
   }
 
-  /** Writes what is durable to the segments. @throws DiskError; nothing is lost then, and it may be tried again */
+  /**
+   * Writes the durable batches to the segments.
+   * @throws DiskError, which loses nothing and is safe to retry
+   */
   flush(): Promise<void> {
     return this.#onFiles(() => this.#writer.flush());
   }
 
-  /** Brings everything durable into synced segments and remembers it as this partition's checkpoint. */
+  /** Flushes and fsyncs all durable batches, and updates the partition's checkpoint entry. */
   settle(snapshot: boolean): Promise<void> {
     if (snapshot && this.state.damage === undefined) this.state.takeSnapshot();
     return this.state.io.run(() => settle(this.state, this.#writer));
@@ -253,8 +261,8 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
   }
 
   /**
-   * Index files of all segments as complete as can be: what is missing in them is made again from the segments. Where there is no entry yet,
-   * that is a few kilobytes to read, and no reason to make two files.
+   * Writes the pending entries of all index files. Segments too small to have an entry are skipped, because
+   * scanning them is cheap.
    */
   async writeAllIndexes(): Promise<void> {
     if (this.state.damage !== undefined) return;
@@ -262,7 +270,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
       if (!segment.finished && segment.written.indexEntries > 0) await segment.indexes.write(true);
   }
 
-  /** Looks whether the newest segment is there: a start does not. */
+  /** Checks that the active segment exists and is complete. Startup skips this check. */
   async lookOver(): Promise<void> {
     await this.#onFiles(async () => this.state.segments.active?.check());
   }
@@ -271,12 +279,12 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
     return this.state.io.run(() => unlessDamaged(this.state, work));
   }
 
-  /** Takes nothing any more. */
+  /** Stops accepting appends. */
   close(): void {
     this.state.closed = true;
   }
 
-  /** Ends all work on files, now and for good: the folder is about to be taken away. */
+  /** Permanently stops all file I/O, before the directory is removed. */
   async detach(): Promise<void> {
     this.close();
     await this.state.io.run(async () => {
@@ -284,7 +292,7 @@ export class LocalPartitionLog implements PartitionLog, LogMember, CompactedLog 
     });
   }
 
-  /** Lets go of all memory. */
+  /** Frees all memory. */
   release(): void {
     this.close();
     const { context, segments } = this.state;

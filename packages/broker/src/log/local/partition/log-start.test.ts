@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { LogError } from '../../partition-log.ts';
 import { LogStart } from './log-start.ts';
 
-/** What has become of each promise so far. */
+/** Returns the current state of each promise. */
 async function fates(promises: readonly Promise<void>[]): Promise<string[]> {
   const waits = new Promise<string>((resolve) => setImmediate(resolve, 'waits'));
   const fate = (promise: Promise<void>): Promise<string> =>

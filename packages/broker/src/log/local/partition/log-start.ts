@@ -1,9 +1,7 @@
-// Where one log begins: the offset that counts, the one on its way to be durable, and who waits for it.
+// The log start offset: its durable value, a pending value for the next commit, and the callers that wait for
+// it.
 //
-//   move(40)   pending 40, in the next commit      -- durable(40) -->   offset 40, whoever asked for 40 or less is answered
-//                                                  -- discarded  -->   offset as it was, all are told why
-//
-// Must stay true: the offset only grows, and only to what is durable.
+// Invariants: the offset never decreases, and advances only to a value that is durable.
 import type { LogError } from '../../partition-log.ts';
 
 interface Waiter {
@@ -24,12 +22,15 @@ export class LogStart {
     return this.#offset;
   }
 
-  /** What the next commit makes durable; undefined: nothing. */
+  /** The value that the next commit will make durable, if any. */
   get pending(): number | undefined {
     return this.#pending;
   }
 
-  /** Resolves once `offset`, or a later one, is durable and `answer` was called. @throws LogError (rejects) when it was discarded */
+  /**
+   * Resolves once the start offset is durably at least `offset` and `notifyWaiters` has been called.
+   * @throws LogError if the commit fails
+   */
   move(offset: number): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#pending = Math.max(offset, this.#pending ?? 0);
@@ -42,7 +43,7 @@ export class LogStart {
     if (this.#pending !== undefined && this.#pending <= offset) this.#pending = undefined;
   }
 
-  /** Lets those go who wait for what is durable now. */
+  /** Resolves the waiters whose offset is durable. */
   answer(): void {
     const done = this.#waiters.filter((waiter) => waiter.offset <= this.#offset);
     this.#waiters = this.#waiters.filter((waiter) => waiter.offset > this.#offset);

@@ -1,11 +1,14 @@
-// What the log of one partition is at this moment: its offsets, the newest batches (the tail), its segments, epochs and snapshots. What writes, reads, shortens,
-// compacts and recovers it are files of their own, which all work on this.
+// The mutable state of one partition's log: offsets, tail, segments, leader epochs and snapshots. The code
+// that writes, reads, compacts and recovers the log operates on this object.
 //
 //        segments                           memory (the tail)
-//   [0 ...][1000 ...][2000 ... written] ....[.... written, durable, waiting]
+//   [0 ...][1000 ...][2000 ... written] ....[.... written, durable, pending]
 //   startOffset                             writtenEndOffset      durableEndOffset      endOffset
 //
-// Must stay true: changes are made in one step, without waiting; work on files is done one piece after the other (`io`); a log out of service is closed.
+// Invariants:
+// - State changes are synchronous.
+// - File operations are serialized by the `io` mutex.
+// - An offline log is also closed.
 import assert from 'node:assert/strict';
 
 import {
@@ -30,7 +33,7 @@ import { Tail } from '../../tail.ts';
 
 export class LogState {
   readonly context: LogContext;
-  /** The log as commits and checkpoints know it. */
+  /** The object that represents this log in commits and checkpoints. */
   readonly member: LogMember;
   readonly id: PartitionId;
   readonly folder: string;
@@ -50,22 +53,22 @@ export class LogState {
   durableEndOffset: number;
   sizeInBytes: number;
 
-  /** What the last checkpoint of this partition made durable. */
+  /** The partition's entry for the next checkpoint. Everything it describes is durable. */
   checkpoint: PartitionCheckpoint;
-  /** The first frame of the write-ahead log that the segments do not cover; 0 when they cover all. */
+  /** The first WAL frame that is not yet durable in the segments, or 0 if there is none. */
   dirtyFrom = 0;
-  /** The first frame since the last `settle` began; 0 when there was none. */
+  /** The first WAL frame since the last sync began, or 0 if there is none. */
   dirtyAfter = 0;
-  /** Base offsets of segments that have no durable batch in a file yet. */
+  /** Base offsets of the segments that have no batches on disk yet. */
   readonly newSegments = new Set<number>();
-  /** Entries of the folder changed since its last sync. */
+  /** True if directory entries have changed since the last directory sync. */
   folderChanged = false;
 
-  /** It takes nothing any more. */
+  /** True once the log rejects appends. */
   closed = false;
-  /** Its folder has been taken away. */
+  /** True once the partition is being removed and must do no more file I/O. */
   gone = false;
-  /** Why it is out of service. */
+  /** Set if the partition is offline. */
   damage: LogError | undefined;
 
   constructor(context: LogContext, member: LogMember, checkpoint: PartitionCheckpoint, config: LogConfig) {
@@ -86,7 +89,7 @@ export class LogState {
     this.sizeInBytes = checkpoint.sizeInBytes;
     this.checkpoint = checkpoint;
     if (checkpoint.damage !== undefined) this.#outOfService(new Error(checkpoint.damage));
-    // Compaction may have replaced segments after the checkpoint: what is there counts.
+    // Recompute the size, because compaction may have replaced segments after the checkpoint.
     this.segments.onLoaded = () => {
       this.sizeInBytes = this.segments.known.reduce((sum, segment) => sum + segment.planned.size, 0);
     };
@@ -96,17 +99,17 @@ export class LogState {
     return this.start.offset;
   }
 
-  /** The first offset that is in no segment yet. */
+  /** The first offset that has not been written to a segment. */
   get writtenEndOffset(): number {
     return this.tail.written < this.tail.end ? this.tail.at(this.tail.written).baseOffset : this.endOffset;
   }
 
-  /** Nothing at or above it is compacted. */
+  /** Records at or above this offset are not compacted. */
   get stableEndOffset(): number {
     return Math.min(this.observer?.stableEndOffset() ?? 0, this.durableEndOffset);
   }
 
-  /** Why it takes nothing now. */
+  /** The reason that appends are rejected, if they are. */
   get refusal(): LogError | undefined {
     if (!this.closed) return this.context.refusal();
     return this.damage ?? new LogError('CLOSED', `The log ${this.folder} is closed.`);
@@ -116,7 +119,7 @@ export class LogState {
     return this.observer?.lastOfProducer(producerId);
   }
 
-  /** Puts batches behind all others, in memory. */
+  /** Appends batches to the in-memory tail. */
   add(batches: readonly AppendedBatch[]): void {
     const active = this.segments.active!;
     let bytes = 0;
@@ -132,7 +135,7 @@ export class LogState {
     this.context.memory.appended(bytes);
   }
 
-  /** Takes back all that is not durable. */
+  /** Rolls back all non-durable state. */
   takeBack(): void {
     const bytes = this.tail.discard();
     this.context.memory.discarded(bytes);
@@ -147,43 +150,43 @@ export class LogState {
     this.segments.replan(this.tail, this.config.indexIntervalBytes);
   }
 
-  /** The next batch begins a segment. */
+  /** Starts a new segment at the end offset. */
   beginSegment(): void {
     this.segments.begin(this.endOffset);
     this.newSegments.add(this.endOffset);
   }
 
-  /** The active segment is complete as it is; the next batch begins another. */
+  /** Takes a producer snapshot and rolls the active segment. */
   sealActive(): void {
     this.takeSnapshot();
     this.beginSegment();
   }
 
-  /** Keeps what the observer knows by now, for the next start. */
+  /** Takes a producer snapshot for the next startup. */
   takeSnapshot(): void {
     if (this.observer !== undefined)
       this.snapshots.take(this.endOffset, this.observer.takeSnapshot(this.endOffset));
   }
 
-  /** A checkpoint has to cover this partition again. */
+  /** Marks the partition for inclusion in the next checkpoint. */
   touch(): void {
     this.dirtySince(this.context.commit.nextSequence);
   }
 
-  /** The segments lack what frame `sequence` of the write-ahead log has. */
+  /** Records that WAL frame `sequence` has data that is not durable in the segments. */
   dirtySince(sequence: number): void {
     if (this.dirtyFrom === 0) this.dirtyFrom = sequence;
     if (this.dirtyAfter === 0) this.dirtyAfter = sequence;
     this.context.dirty(this.member);
   }
 
-  /** Segments were replaced by others, or went: the log has so many bytes more (less). */
+  /** Adjusts the size by `bytes` after segments were replaced or deleted. */
   resized(bytes: number): void {
     this.sizeInBytes += bytes;
     this.touch();
   }
 
-  /** Files of the partition are missing or damaged: it takes and gives nothing from now on. Returns what whoever asks for something is told. */
+  /** Takes the partition offline because its files are missing or corrupt. Returns the error for callers. */
   takeOut(cause: Error): LogError {
     if (this.damage !== undefined) return this.damage;
     const damage = this.#outOfService(cause);

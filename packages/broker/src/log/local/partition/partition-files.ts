@@ -1,25 +1,25 @@
-// Names of what lies in a partition's folder, and of the folder, as Kafka has them.
+// File and directory names of a partition. They follow Kafka's.
 //
 //   <topic>-<partition>/
-//     00000000000000000000.log .index .timeindex     a segment, named by its base offset
-//     00000000000000000000.txnindex                  aborted transactions whose markers are in it, if there are any
-//     00000000000000000000.log.cleaned ...           a segment that compaction writes; 00000000000000000000.swap puts it in place
+//     00000000000000000000.log .index .timeindex     a segment, named after its base offset
+//     00000000000000000000.txnindex                  aborted transactions with markers in the segment, if any
+//     00000000000000000000.log.cleaned ...           compaction output, installed through a .swap file
 //     00000000000000001234.snapshot                  producer state before that offset
-//     00000000000000001234.kept                      what a damaged partition had beside its segments (damage.ts)
-//     leader-epoch-checkpoint                        leader epochs and where they began
-//     partition.metadata                             the topic's id
-//   <topic>-<partition>.<topic id, hex>-delete/      a removed partition, about to go
+//     00000000000000001234.kept                      unflushed batches of an offline partition
+//     leader-epoch-checkpoint                        the start offset of each leader epoch
+//     partition.metadata                             the topic ID
+//   <topic>-<partition>.<topic id, hex>-delete/      a removed partition that awaits deletion
 import type { PartitionId } from '../../partition-log.ts';
 
 export const METADATA_FILE = 'partition.metadata';
 export const EPOCHS_FILE = 'leader-epoch-checkpoint';
-/** Kinds of a segment's files. */
+/** The extensions of a segment's files. */
 export const SEGMENT_FILES = ['.log', '.index', '.timeindex', '.txnindex'] as const;
 export const DELETED_SUFFIX = '.deleted';
-/** Of a segment that compaction writes. */
+/** Marks the output files of compaction. */
 export const CLEANED_SUFFIX = '.cleaned';
 export const KEPT_SUFFIX = '.kept';
-/** The longest file name of common file systems. */
+/** The file name limit of common file systems. */
 const MAX_NAME_BYTES = 255;
 
 export function partitionFolderName(id: PartitionId): string {
@@ -31,7 +31,7 @@ export function removedFolderName(id: PartitionId): string {
   return id.topic.slice(0, MAX_NAME_BYTES - suffix.length) + suffix;
 }
 
-/** Topic id and partition of a removed partition's folder; undefined for other names. */
+/** Parses the directory name of a removed partition. Returns undefined for other names. */
 export function parseRemovedFolderName(name: string): { topicId: string; partition: number } | undefined {
   const match = /-(\d+)\.([0-9a-f]{32})-delete$/.exec(name);
   return match === null
@@ -39,7 +39,7 @@ export function parseRemovedFolderName(name: string): { topicId: string; partiti
     : { topicId: Buffer.from(match[2]!, 'hex').toString('base64url'), partition: Number(match[1]) };
 }
 
-/** Topic and partition of a folder's name; undefined when it is no partition's. */
+/** Parses a partition directory name. Returns undefined for other names. */
 export function parseFolderName(name: string): { topic: string; partition: number } | undefined {
   const match = /^(.+)-(\d+)$/.exec(name);
   return match === null || parseRemovedFolderName(name) !== undefined
@@ -47,12 +47,12 @@ export function parseFolderName(name: string): { topic: string; partition: numbe
     : { topic: match[1]!, partition: Number(match[2]) };
 }
 
-/** The name that a segment's files share: 20 digits. */
+/** Formats an offset as the 20-digit stem of a file name. */
 export function offsetName(offset: number): string {
   return String(offset).padStart(20, '0');
 }
 
-/** The base offset and kind of a segment's file or snapshot; undefined for other names. */
+/** Parses the name of a segment or snapshot file. Returns undefined for other names. */
 export function parseOffsetName(name: string): { offset: number; suffix: string } | undefined {
   const match = /^(\d{20})\.(log|index|timeindex|txnindex|snapshot)((?:\.\d+)?\.deleted)?$/.exec(name);
   return match === null
@@ -64,7 +64,9 @@ export function encodePartitionMetadata(id: PartitionId): Uint8Array {
   return Buffer.from(`version: 0\ntopic_id: ${id.topicId}`);
 }
 
-/** The topic id in a `partition.metadata`, as base64url; undefined when it cannot be read. */
+/**
+ * Returns the base64url topic ID from a `partition.metadata` file, or undefined if the content is invalid.
+ */
 export function decodePartitionMetadata(content: Uint8Array): string | undefined {
   return /^version: 0\s+topic_id: ([\w-]{22})\s*$/.exec(Buffer.from(content).toString('utf8'))?.[1];
 }

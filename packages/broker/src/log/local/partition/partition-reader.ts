@@ -1,4 +1,5 @@
-// Reads of one partition: from memory at once, from segments with a promise. One that meets damage takes the partition out of service.
+// Reads one partition: synchronously from memory, or asynchronously from segments. A read that finds
+// corruption takes the partition offline.
 import { LogError, type LogSlice, type ReadLimits } from '../../partition-log.ts';
 import { isDamage } from './damage.ts';
 import type { LogState } from './log-state.ts';
@@ -6,7 +7,10 @@ import { NOTHING, sliceOf } from '../../piece.ts';
 import type { Segment } from '../segment/segment.ts';
 import { readTail } from '../../tail.ts';
 
-/** Batches from the one that holds `offset` on, as far as they are durable. @throws LogError (or rejects) DAMAGED, IO */
+/**
+ * Reads durable batches, starting with the batch that contains `offset`.
+ * @throws LogError `DAMAGED` or `IO`, either synchronously or as a rejection
+ */
 export function readLog(log: LogState, offset: number, limits: ReadLimits): LogSlice | Promise<LogSlice> {
   if (log.damage !== undefined) throw log.damage;
   const upTo = Math.min(limits.upToOffset, log.durableEndOffset);
@@ -28,7 +32,8 @@ async function readOrTakeOut(log: LogState, offset: number, limits: ReadLimits):
   } catch (error) {
     if (!isDamage(error)) throw readError(log, error);
   }
-  // Only an operator brings it back. So once more, while nobody moves its files: damage is what is still there then.
+  // Only an operator can bring the partition back online. Retry under the I/O mutex first, to rule out a race
+  // with a file rename.
   return log.io.run(async () => {
     if (log.damage !== undefined) throw log.damage;
     try {
@@ -36,7 +41,8 @@ async function readOrTakeOut(log: LogState, offset: number, limits: ReadLimits):
     } catch (error) {
       if (!isDamage(error) || log.closed) throw readError(log, error);
       const damage = log.takeOut(error);
-      // A start does not read old segments: it has to be noted. A failure to do so has been told to the store.
+      // Record the offline state in a checkpoint, because startup does not read old segments. The store is
+      // notified if that fails.
       log.touch();
       log.context.checkpointed(log.member).catch(() => {});
       throw damage;
@@ -57,7 +63,10 @@ async function readSegments(log: LogState, offset: number, limits: ReadLimits): 
   }
 }
 
-/** Undefined: compaction has replaced a segment under the reader, or batches have gone from memory to a segment; to be tried again. */
+/**
+ * Returns undefined if the read must be retried, because compaction replaced a segment or batches were
+ * evicted from the tail.
+ */
 async function readKnownSegments(
   log: LogState,
   offset: number,
@@ -86,18 +95,21 @@ async function readKnownSegments(
         refuseGap(log, offset, next);
     } catch (error) {
       if (segment.replaced && !log.closed) return undefined;
-      // Retention took the segment away under the reader: there is nothing at this offset any more.
+      // Retention deleted the segment during the read.
       if (segment.deleted || offset < log.startOffset || log.closed) return NOTHING;
       throw error;
     }
   }
-  // Compaction may leave a gap at the end of a segment, and the next batch may be in no segment yet.
+  // Compaction may leave a gap at the end of a segment, and the next batch may not be flushed yet.
   if (log.closed) return NOTHING;
   if (log.tail.evicted !== evicted) return undefined;
   return evicted === log.tail.end ? NOTHING : readTail(log.tail, evicted, limits);
 }
 
-/** Only compaction leaves gaps: here a segment's file is gone, and going on behind it would skip its records without a word. */
+/**
+ * A gap in an uncompacted log means that a segment file is missing. Reading past it would silently skip
+ * records.
+ */
 function refuseGap(log: LogState, offset: number, next: Segment): void {
   if (offset < log.startOffset || log.closed) return;
   throw new LogError(

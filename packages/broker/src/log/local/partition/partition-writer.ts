@@ -1,10 +1,12 @@
-// Writes one partition's batches into its segments.
+// Writes one partition's batches to its segments.
 //
-//   flush     durable batches, in large writes, unsynced (settle.ts syncs them)
-//   direct    a large group on its way to being durable, synced, and counted only once the whole group is
+// - A flush writes batches that are already durable in the WAL, in large, unsynced writes.
+// - A direct write stores and syncs a large commit in the segment instead of the WAL. It takes effect only
+//   when the whole group commit succeeds.
 //
-// Must stay true: a file is made only for batches that are durable, so that nothing that was
-// discarded has a file of its own; bytes behind what counts are cut off before a segment is completed.
+// Invariants:
+// - A file is created only for durable batches, so discarded batches never leave a file.
+// - Uncommitted bytes at the end of a segment are truncated before the segment is finished.
 import assert from 'node:assert/strict';
 
 import type { AppendedBatch } from '../../partition-log.ts';
@@ -15,17 +17,17 @@ import { METADATA_FILE, encodePartitionMetadata } from './partition-files.ts';
 import type { Segment } from '../segment/segment.ts';
 import { writeHint } from '@moldau/runtime/small-files.ts';
 
-/** Buffers in one write of a flush: what the systems take at a time. */
+/** The maximum number of buffers per write (IOV_MAX). */
 const FLUSH_BATCHES = 1024;
-/** More batches than this, with those that wait for their segment, do not go straight there. */
+/** A direct write is not used for more batches than this, including the unflushed ones. */
 const DIRECT_BATCHES = 4096;
-/** Bytes in one write of a flush (and a batch more). */
+/** The size of one flush write. It may be exceeded by one batch. */
 const FLUSH_BYTES = 8 * 1024 * 1024;
 
 export class PartitionWriter {
-  /** The partition's folder is there. */
+  /** True if the partition directory exists. */
   folderMade: boolean;
-  /** ... and survives: a checkpoint has synced the folder above. */
+  /** True once a checkpoint has synced the parent directory. */
   folderDurable: boolean;
   readonly #log: LogState;
   #settlingSoon = false;
@@ -36,7 +38,7 @@ export class PartitionWriter {
     this.folderDurable = folderDurable;
   }
 
-  /** Writes what is durable. To be called as a piece of file work. */
+  /** Writes the durable batches. The caller must hold the I/O mutex. */
   async flush(): Promise<void> {
     const { tail } = this.#log;
     while (tail.written < tail.durable && !this.#log.gone) {
@@ -66,7 +68,7 @@ export class PartitionWriter {
     }
   }
 
-  /** Completes the segments before `segment`: nothing is written to them any more. */
+  /** Truncates the segments before `segment` and completes their indexes. */
   async finishBefore(segment: Segment): Promise<void> {
     for (const before of this.#log.segments.unfinishedBefore(segment)) {
       if (!before.created) continue;
@@ -83,7 +85,7 @@ export class PartitionWriter {
     const first = tail.at(Math.min(tail.written, from));
     if (first.baseOffset < segment.baseOffset || tail.end - tail.written > DIRECT_BATCHES) return undefined;
     if (!segment.entryDurable || !this.folderDurable) {
-      // A file is made for batches that are durable, never for those that may be discarded.
+      // Files are created only for durable batches, and these could still be discarded.
       this.#settleSoon();
       return undefined;
     }
@@ -92,7 +94,10 @@ export class PartitionWriter {
     return { segmentBase: segment.baseOffset, position: segment.planned.size - bytes };
   }
 
-  /** Sees that the newest segment has a file that survives, so that the next large group can go straight there. */
+  /**
+   * Requests a checkpoint that makes the active segment's file durable, so that the next large commit can be
+   * written directly.
+   */
   #settleSoon(): void {
     if (this.#settlingSoon) return;
     this.#settlingSoon = true;
@@ -129,7 +134,7 @@ export class PartitionWriter {
     }
     const commit = (): void => {
       segment.wrote(batches, this.#log.config.indexIntervalBytes);
-      // Synced already, but for what a flush wrote meanwhile: there was none, this was the partition's turn.
+      // The segment is fully synced. No flush can have written to it, because this write holds the I/O mutex.
       if (this.#log.context.settings.durability === 'fsync') segment.dirty = false;
       this.#log.newSegments.delete(segment.baseOffset);
       tail.written = upTo;

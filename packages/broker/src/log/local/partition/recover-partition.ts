@@ -1,7 +1,12 @@
-// What a start puts back into one partition: batches of the write-ahead log, and those that went straight to a segment, where a frame says that they lie.
+// Applies recovered data to one partition: batches from the WAL, and directly written batches that a frame
+// locates in a segment.
 //
-// Must stay true: all of it is durable already; what is taken follows what the log has, byte and offset; the rest is damage; until the log is settled, nothing
-// behind what is known is cut off.
+// Invariants:
+// - All recovered data is already durable.
+// - Recovered batches must continue the log exactly, in both position and offset. Anything else is
+//   corruption.
+// - Segments are not truncated until the log is synced, because later frames may refer to their trailing
+//   bytes.
 import { LogError, type AppendedBatch } from '../../partition-log.ts';
 import type { LocalPartitionLog } from './local-partition-log.ts';
 import type { LogState } from './log-state.ts';
@@ -11,7 +16,7 @@ export function beginRecovery({ segments }: LogState): void {
   if (segments.active !== undefined) segments.active.trimLater = true;
 }
 
-/** Takes a batch from the write-ahead log, while more of it is to come. */
+/** Applies a WAL batch while the scan is still in progress. */
 export function recoverBatch(
   log: LocalPartitionLog,
   batch: AppendedBatch,
@@ -24,7 +29,7 @@ export function recoverBatch(
   if (segments.active !== active) beginRecovery(log.state);
 }
 
-/** Takes a batch that frame `sequence` of the write-ahead log has, and no segment. */
+/** Adds a batch from WAL frame `sequence` to the tail as durable. */
 export function takeUp(
   log: LocalPartitionLog,
   batch: AppendedBatch,
@@ -38,13 +43,16 @@ export function takeUp(
   log.committed(tail.end, undefined, sequence);
 }
 
-/** The log is out of service: the next batch is at `offset`, whatever is missing before. */
+/** Advances the end offset of an offline log to `offset`, skipping any missing offsets. */
 export function resumeAt(log: LogState, offset: number): void {
   log.endOffset = Math.max(log.endOffset, offset);
   log.durableEndOffset = log.endOffset;
 }
 
-/** Takes batches that lie in the newest segment, checked; `maxTimestamps` are theirs. @throws LogError CORRUPT, DiskError */
+/**
+ * Applies verified batches that were written directly to the active segment.
+ * @throws DiskError, or LogError `CORRUPT`
+ */
 export async function recoverSegment(
   log: LocalPartitionLog,
   section: SegmentSection,
@@ -76,7 +84,7 @@ export async function recoverSegment(
     state.sizeInBytes += batch.length;
   }
   segment.wrote(batches, indexIntervalBytes);
-  // They are there, but perhaps only in the page cache: a process may have died between its write and its sync.
+  // The data may be only in the page cache, if the process died between the write and the fsync.
   segment.log.dirty = true;
   state.endOffset = last.lastOffset + 1;
   state.durableEndOffset = state.endOffset;
@@ -85,8 +93,9 @@ export async function recoverSegment(
 }
 
 /**
- * Writes what lies there once more. Where the sync of the last process failed, the system shows bytes that it does not have on the disk and takes for
- * clean: another sync alone would not write them. @throws DiskError
+ * Rewrites directly written data. After a failed fsync, the kernel can treat pages as clean although they are
+ * not on disk. Another fsync alone would not write them.
+ * @throws DiskError
  */
 export async function rewriteSegment(log: LogState, section: SegmentSection): Promise<void> {
   const segment = log.segments.active;

@@ -1,4 +1,4 @@
-// A partition that is removed while batches of it are on their way: whoever waits for them is told.
+// Removing a partition must resolve all of its pending appends.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LogWorld, TOPIC_ID, appendMany } from '../log-fixture.ts';
@@ -9,7 +9,7 @@ test('what is in flight becomes durable, what waits behind it is discarded', asy
   const world = await LogWorld.start();
   const log = await world.open();
   appendMany(log, 2);
-  // The group that has them is being written; the third waits for the next.
+  // Wait until the first two batches are in flight. The third then waits for the next commit.
   await new Promise((resolve) => {
     world.onCall = () => resolve(undefined);
     void world.scheduler.runFor(0);

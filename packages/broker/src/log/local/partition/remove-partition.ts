@@ -1,14 +1,16 @@
-// The end of a partition's folder:
+// Removes a partition directory. It is renamed to a `-delete` marker and emptied. The marker is deleted once
+// a checkpoint records the removal.
 //
-//   orders-0/  --renamed: durable, the partition is gone-->  a name that says so, emptied  --removed once a checkpoint has forgotten the partition-->  nothing
-//
-// Must stay true: as long as the write-ahead log may have frames of the partition, the empty folder says that they do not count.
+// Invariants: the marker exists for as long as recovery could otherwise replay the partition's WAL frames.
 import type { Disk } from '@moldau/runtime';
 
 import type { PartitionId } from '../../partition-log.ts';
 import { partitionFolderName, removedFolderName } from './partition-files.ts';
 
-/** Renames the folder, which is what makes the removal durable, and frees its disk space. @throws DiskError */
+/**
+ * Renames the directory, which makes the removal durable, and deletes its files.
+ * @throws DiskError
+ */
 export async function takeFolderAway(disk: Disk, storeFolder: string, id: PartitionId): Promise<void> {
   const path = `${storeFolder}/${partitionFolderName(id)}`;
   const removed = `${storeFolder}/${removedFolderName(id)}`;

@@ -1,4 +1,4 @@
-// What a start costs that has to go through a whole log, where clients have made many small segments: counted in calls of the disk.
+// Counts the disk operations needed to open a log with many small segments.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
@@ -6,7 +6,7 @@ import { LogWorld, TEST_CONFIG, appendMany, basesOf, range } from '../log-fixtur
 
 const SEGMENTS = 200;
 
-/** A store of one-batch segments that starts again, and what its first start did with their files. */
+/** Creates a log with one batch per segment, restarts, and opens it while recording disk operations. */
 async function startAgain(snapshotLost: boolean) {
   const world = await LogWorld.start({ flushBytes: 0, tailMaxBytes: 0 });
   const config = { ...TEST_CONFIG, segmentBytes: 1 };

@@ -1,10 +1,11 @@
-// Brings an observer up to date when a log is opened: its newest usable snapshot, then every batch behind it.
+// Rebuilds an observer's state when a log is opened: restores the newest usable snapshot and replays the
+// batches after it.
 import { LogError, type LogObserver } from '../../partition-log.ts';
 import type { LogState } from './log-state.ts';
 import { scanSegment } from '../segment/segment-scan.ts';
 import { batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
 
-/** @throws LogError CORRUPT, IO */
+/** @throws LogError `CORRUPT` or `IO` */
 export async function replayInto(log: LogState, observer: LogObserver): Promise<void> {
   const from = await restore(log, observer);
   log.aborted.beginReplay(from);

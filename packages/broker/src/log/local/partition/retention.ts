@@ -1,19 +1,22 @@
-// Which segments may go, as Kafka decides it, and their going.
+// Applies Kafka's retention rules and deletes segments.
 //
-//   decide the new start -> make it durable -> tell the observer -> checkpoint -> rename to .deleted -> (file.delete.delay.ms) -> remove
+// The steps are: choose the new start offset, make it durable, notify the observer, checkpoint, rename the
+// files to `.deleted`, and remove them after `file.delete.delay.ms`.
 //
-// Must stay true: whole segments go, the oldest first; nothing goes that is not below a durable start offset; a checkpoint that does not
-// name a file is durable before the file is touched.
+// Invariants:
+// - Only entire segments are deleted, oldest first.
+// - A segment is deleted only if it is below a durable start offset.
+// - A checkpoint that no longer refers to a file is durable before the file is touched.
 import type { LogState } from './log-state.ts';
 import type { Segment } from '../segment/segment.ts';
 
-/** Where the log may begin; 0 when all of it has to stay. */
+/** Returns the start offset that retention allows, or 0 if nothing can be deleted. */
 export async function startByRetention(log: LogState, nowMs: number): Promise<number> {
   await log.segments.load();
   return log.config.deletes ? Math.max(await startBySize(log), await startByTime(log, nowMs)) : 0;
 }
 
-/** Size: the oldest segments go as long as what is left is not smaller than `retention.bytes`. */
+/** The oldest segments are deleted while the rest of the log is at least `retention.bytes`. */
 async function startBySize(log: LogState): Promise<number> {
   const { retentionBytes } = log.config;
   if (retentionBytes < 0) return 0;
@@ -25,8 +28,8 @@ async function startBySize(log: LogState): Promise<number> {
 }
 
 /**
- * Time: a segment goes once its largest timestamp is older than `retention.ms`. A timestamp in the future keeps its segment, as in
- * Kafka. Without any timestamp the time since the log was opened counts.
+ * A segment expires once its largest timestamp is older than `retention.ms`. As in Kafka, a future timestamp
+ * keeps its segment. A segment without timestamps uses the time when the log was opened.
  */
 async function startByTime(log: LogState, nowMs: number): Promise<number> {
   const { retentionMs } = log.config;
@@ -38,16 +41,18 @@ async function startByTime(log: LogState, nowMs: number): Promise<number> {
   });
 }
 
-/** The offset behind the run of oldest segments that may go. When that is all of them, another one begins first. */
+/**
+ * Returns the end offset of the oldest deletable segments. Rolls the active segment if it is deletable too.
+ */
 async function startAfter(log: LogState, mayGo: (segment: Segment) => Promise<boolean>): Promise<number> {
   let start = 0;
   for (const segment of log.segments.known) {
     const size = segment.planned.size;
     const next = log.segments.after(segment);
-    // One that compaction has emptied goes with those before it.
+    // A segment emptied by compaction is deleted with its predecessors.
     if (size === 0 ? next === undefined : !(await mayGo(segment))) break;
     const end = next?.baseOffset ?? log.endOffset;
-    // Only what is durable may go, and only what has been judged: the active segment may have grown meanwhile.
+    // Delete only durable data that was evaluated. The active segment may have grown during the await.
     if (end > log.durableEndOffset || segment.planned.size !== size) break;
     if (next === undefined) log.sealActive();
     start = end;
@@ -61,7 +66,10 @@ export async function hasSegmentBelowStart(log: LogState): Promise<boolean> {
   return second !== undefined && second.baseOffset <= log.startOffset;
 }
 
-/** Takes the segments below `start` out of the log, which a checkpoint has covered since it was the start. To be called as a piece of file work, when all that is durable has been written. */
+/**
+ * Removes the segments below `start`, which a checkpoint must already record. The caller must hold the I/O
+ * mutex and have flushed the log.
+ */
 export async function dropSegments(log: LogState, start: number): Promise<number> {
   const { context } = log;
   const gone: Segment[] = [];
@@ -82,12 +90,12 @@ export async function dropSegments(log: LogState, start: number): Promise<number
   return gone.length;
 }
 
-/** Frees the disk space of segments that are out of the log, once readers had time to end. */
+/** Deletes the files of removed segments after a delay that lets in-flight reads finish. */
 export function destroyLater({ context, config }: LogState, segments: readonly Segment[]): void {
   if (segments.length === 0) return;
   context.clock.setTimer(config.fileDeleteDelayMs, () => {
     for (const segment of segments) {
-      // What stays goes when the folder is looked through the next time.
+      // The next directory scan deletes any leftovers.
       segment.destroy().catch((error: unknown) => {
         context.logger?.warn(
           { file: segment.log.path },

@@ -1,5 +1,5 @@
-// Finds the aborted transactions of one segment in the log itself, for an index that is missing or damaged. A transaction may have begun in any segment
-// before, so that the walk begins with the oldest: slow, and needed only after a file was lost.
+// Rebuilds a missing or corrupt transaction index from the log. A transaction may have started in any earlier
+// segment, so the scan starts at the oldest segment. This is slow but rare.
 import {
   batchBaseOffset,
   batchIsControl,
@@ -12,7 +12,10 @@ import type { Segment } from '../segment/segment.ts';
 import type { SegmentList } from './segment-list.ts';
 import { scanSegment } from '../segment/segment-scan.ts';
 
-/** The aborted transactions whose markers lie in `segment` and below `endOffset`. @throws LogError CORRUPT, when the log itself is damaged */
+/**
+ * Returns the aborted transactions whose markers are in `segment` and below `endOffset`.
+ * @throws LogError `CORRUPT` if the log itself is corrupt
+ */
 export async function scanAborted(
   segments: SegmentList,
   segment: Segment,
@@ -34,7 +37,7 @@ export async function scanAborted(
     if (marker === undefined || firstOffset === undefined) return true;
     open.delete(producerId);
     if (!marker.committed && offset >= segment.baseOffset) {
-      // The first is the lowest: they are met in the order of their offsets.
+      // The map is in offset order, so its first value is the lowest.
       const lastStableOffset = open.values().next().value ?? offset + 1;
       aborted.push({ producerId, firstOffset, lastOffset: offset, lastStableOffset });
     }

@@ -1,9 +1,7 @@
-// The segments of one partition, oldest first. After a start only the last one is known, from the checkpoint; the older ones are looked up
-// in the folder when someone needs them, so that a start does not depend on how much is stored.
+// The segments of one partition, oldest first. At startup only the active segment is known, from the
+// checkpoint. Older segments are listed on demand, so startup time does not depend on the amount of data.
 //
-//     in the folder: [0][1000][2000]      known: [3000 (active)]
-//
-// Must stay true: base offsets grow; the last segment is the one that takes batches.
+// Invariants: base offsets increase. The last segment is the active one.
 import type { PartitionCheckpoint } from '../checkpoint-file.ts';
 import { finishSwaps } from '../compaction/swap-record.ts';
 import type { OpenFiles } from '../segment/open-files.ts';
@@ -13,22 +11,22 @@ import { sideBySide } from '../../side-by-side.ts';
 import { SegmentProgress } from '../segment/segment-progress.ts';
 import type { Tail } from '../../tail.ts';
 
-/** Files of the folder that are asked for their size, or removed, at the same time: there may be tens of thousands. */
+/** A directory can hold tens of thousands of files, so they are processed concurrently. */
 const LOOKED_AT_ONCE = 16;
 
 export class SegmentList {
   readonly #files: OpenFiles;
   readonly folder: string;
   #segments: Segment[] = [];
-  /** The folder may hold older segments that are not in the list. */
+  /** True if the directory may hold older segments that have not been loaded. */
   #older: boolean;
   #loading: Promise<void> | undefined;
 
-  /** Where the log ended at the last checkpoint: no segment that counts begins there or later. */
+  /** The end offset at the last checkpoint. Unknown segment files at or after it are leftovers. */
   readonly #checkpointEnd: number;
-  /** Segments that begin below may have gaps between their offsets. */
+  /** Segments that start below this offset may have offset gaps. */
   readonly #gapsBelow: number;
-  /** Called once all segments are known. */
+  /** Called once all segments are loaded. */
   onLoaded: () => void = () => {};
 
   constructor(
@@ -61,7 +59,7 @@ export class SegmentList {
     return segment;
   }
 
-  /** The segment that holds `offset`, among those known. */
+  /** Returns the known segment that contains `offset`. */
   find(offset: number): Segment | undefined {
     return this.#segments[this.#countUpTo(offset) - 1];
   }
@@ -70,7 +68,7 @@ export class SegmentList {
     return this.#segments[this.#countUpTo(segment.baseOffset)];
   }
 
-  /** Those before `segment` that take no batches any more and have not been completed. */
+  /** Returns the segments before `segment` that have not been finished. */
   unfinishedBefore(segment: Segment): readonly Segment[] {
     const found: Segment[] = [];
     for (let i = this.#countUpTo(segment.baseOffset) - 2; i >= 0 && !this.#segments[i]!.finished; i--)
@@ -78,7 +76,7 @@ export class SegmentList {
     return found.reverse();
   }
 
-  /** How many begin at `offset` or before: there may be tens of thousands, so they are not walked. */
+  /** Counts the segments that start at or before `offset`, by binary search. */
   #countUpTo(offset: number): number {
     let low = 0;
     let high = this.#segments.length;
@@ -90,20 +88,20 @@ export class SegmentList {
     return low;
   }
 
-  /** Compaction: `segment` holds what is left of `replaced`, which follow one another. */
+  /** Replaces consecutive segments with their compacted version. */
   replace(replaced: readonly Segment[], segment: Segment): void {
     const at = this.#segments.indexOf(replaced[0]!);
     this.#segments = [...this.#segments.slice(0, at), segment, ...this.#segments.slice(at + replaced.length)];
   }
 
-  /** Forgets segments that begin at `offset` or later and hold nothing written. */
+  /** Drops the unwritten segments that start at or after `offset`. */
   truncate(offset: number): void {
     this.#segments = this.#segments.filter(
       (segment) => segment.baseOffset < offset || segment.written.size > 0,
     );
   }
 
-  /** Works out again what segments will hold, after batches of `tail` were taken back. */
+  /** Recomputes each segment's planned state after batches were discarded. */
   replan(tail: Tail, indexIntervalBytes: number): void {
     for (const segment of this.#segments) segment.planned = new SegmentProgress(segment.written);
     for (let i = tail.written; i < tail.end; i++) {
@@ -119,7 +117,7 @@ export class SegmentList {
         : this.#segments.filter((other) => other !== segment);
   }
 
-  /** Knows all segments once it resolves. Clears away what removed segments and a crash have left in the folder. */
+  /** Loads all segments. Also deletes files left by removed segments or a crash. */
   load(): Promise<readonly Segment[]> {
     if (!this.#older) return Promise.resolve(this.#segments);
     this.#loading ??= this.#loadOlder().finally(() => {
@@ -141,7 +139,7 @@ export class SegmentList {
     await sideBySide(await disk.list(this.folder), LOOKED_AT_ONCE, async (entry) => {
       const parsed = parseOffsetName(entry.name);
       if (parsed === undefined) return;
-      // Asked for each, as late as can be: a segment may begin meanwhile.
+      // Check this per file and as late as possible, because a new segment may start during the scan.
       const known = this.find(parsed.offset)?.baseOffset === parsed.offset;
       if (parsed.suffix.endsWith('.deleted')) {
         await disk.remove(`${this.folder}/${entry.name}`);

@@ -1,6 +1,6 @@
-// When the next segment begins, as Kafka decides it: by size, by the time between the first record and the new one, by a full index, and
-// when an offset would not fit into the index's 32 bits. Unlike Kafka, a log of many segments ends none that is small: by its timestamps, or by the
-// settings of its topic, one client could otherwise make a file of every batch.
+// Decides when to roll a segment. As in Kafka, the triggers are size, age, a full index and relative offset
+// overflow. Unlike Kafka, a log with many segments does not roll small ones. Otherwise a client could create
+// one file per batch through its timestamps or topic config.
 import type { AppendedBatch, LogConfig } from '../../partition-log.ts';
 import type { LogState } from './log-state.ts';
 import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/offset-index.ts';
@@ -8,12 +8,12 @@ import type { Segment } from '../segment/segment.ts';
 
 const MAX_RELATIVE_OFFSET = 0x7fffffff;
 
-/** A log of so many segments ... */
+/** Once a log has this many segments, SMALL_SEGMENT_BYTES applies. */
 export const MANY_SEGMENTS = 1000;
-/** ... puts at least so much into the next ones. */
+/** The minimum segment size in a log with many segments. */
 const SMALL_SEGMENT_BYTES = 64 * 1024;
 
-/** Whether `arriving` begins another segment than the active one. */
+/** Returns true if the `arriving` batches must start a new segment. */
 export function shouldRoll(log: LogState, arriving: readonly AppendedBatch[]): boolean {
   const { config } = log;
   const segment = log.segments.active!;
@@ -34,19 +34,19 @@ export function shouldRoll(log: LogState, arriving: readonly AppendedBatch[]): b
   );
 }
 
-/** How long a segment may take records: a compacted one not longer than its records may wait for compaction. */
+/** A compacted log also rolls after `max.compaction.lag.ms`, so that its records become cleanable in time. */
 function longest(config: LogConfig): number {
   return config.compacts && config.maxCompactionLagMs > 0
     ? Math.min(config.segmentMs, config.maxCompactionLagMs)
     : config.segmentMs;
 }
 
-/** Where the first record has no timestamp, the time since the log was opened counts. */
+/** If the first record has no timestamp, the age is the time since the log was opened. */
 function waited(log: LogState, firstTimestamp: number, timestamp: number): number {
   return firstTimestamp >= 0 ? timestamp - firstTimestamp : log.context.clock.now() - log.openedMs;
 }
 
-/** Spreads the ends of segments that began together; the same for a segment however often it is asked. */
+/** Spreads out the rolls of segments that started together. Deterministic for each segment. */
 function jitter(segment: Segment, config: LogConfig): number {
   const range = Math.min(config.segmentJitterMs, longest(config));
   if (range <= 0) return 0;

@@ -1,4 +1,4 @@
-// Segments: when they begin, what is read from them, how they go.
+// Segment rolling, reads, retention and direct writes.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
@@ -8,7 +8,7 @@ import { KB, LogWorld, TEST_CONFIG, appendMany, basesOf, batchAt, range, readAll
 import type { LocalPartitionLog } from './local-partition-log.ts';
 import { MANY_SEGMENTS } from './segment-roll.ts';
 
-/** Everything goes to the segments at once and leaves memory: reads come from files. */
+/** Flushes and evicts every batch immediately, so that reads come from files. */
 const FILES_ONLY = { flushBytes: 0, tailMaxBytes: 0 };
 
 async function segmentNames(world: LogWorld): Promise<string[]> {

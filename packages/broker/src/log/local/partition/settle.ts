@@ -1,8 +1,11 @@
-// Brings one partition to where a checkpoint may count on it:
+// Syncs one partition so that a checkpoint can rely on it. Flushes the tail, truncates uncommitted bytes,
+// stores the leader epochs, aborted transactions and producer snapshots, and fsyncs the files and the
+// directory.
 //
-//   tail -> segments -> cut what lies behind -> epochs, aborted transactions, producers' snapshot -> sync files -> sync folder -> `state.checkpoint`
-//
-// Must stay true: to be called as a piece of file work; what `state.checkpoint` says is durable; what is committed meanwhile stays uncovered (`dirtyFrom`).
+// Invariants:
+// - The caller holds the log's I/O mutex.
+// - Everything that `state.checkpoint` describes is durable.
+// - Commits made during the sync stay dirty (`dirtyFrom`).
 import { writeHint } from '@moldau/runtime/small-files.ts';
 
 import { isDamage, unlessDamaged } from './damage.ts';
@@ -12,10 +15,13 @@ import type { PartitionWriter } from './partition-writer.ts';
 import { sideBySide } from '../../side-by-side.ts';
 import { writtenCheckpoint } from './written-checkpoint.ts';
 
-/** Segments synced at the same time, which costs little more than one: as many as the thread pool has threads, less one for the commits. */
+/**
+ * Concurrent fsyncs cost little more than one. This is the size of the thread pool, less one thread for
+ * commits.
+ */
 const SYNC_PARALLEL = 3;
 
-/** @throws DiskError: nothing is lost then, and it may be tried again */
+/** @throws DiskError, which loses nothing and is safe to retry */
 export async function settle(log: LogState, writer: PartitionWriter): Promise<void> {
   if (log.gone) return;
   log.dirtyAfter = 0;
@@ -25,7 +31,7 @@ export async function settle(log: LogState, writer: PartitionWriter): Promise<vo
     const damage = (log.damage.cause as Error).message;
     log.checkpoint = { ...log.checkpoint, endOffset: log.writtenEndOffset, damage };
   }
-  // Only now: until here a checkpoint must not take this partition for covered.
+  // Update this last, so that no checkpoint treats the partition as covered too early.
   log.dirtyFrom = log.dirtyAfter;
 }
 
@@ -41,7 +47,10 @@ async function settleSegments(log: LogState, writer: PartitionWriter): Promise<v
   log.checkpoint = { ...state, aborted: log.aborted.mark, snapshot: log.snapshots.newest };
 }
 
-/** What was written to its segments before it went out of service is in no `.kept` file, and will not be in the write-ahead log any more. */
+/**
+ * Syncs the data flushed before the partition went offline. It is in no `.kept` file and is about to leave
+ * the WAL.
+ */
 async function syncWhatIsLeft({ segments, folder, context }: LogState): Promise<void> {
   const unlessGone = (error: unknown): void => {
     if (!isDamage(error)) throw error;
@@ -50,7 +59,7 @@ async function syncWhatIsLeft({ segments, folder, context }: LogState): Promise<
   await context.disk.syncDirectory(folder).catch(unlessGone);
 }
 
-/** Makes durable what has been written, snapshots and epochs too. */
+/** Makes the written batches, epochs and snapshots durable. */
 async function sync(log: LogState): Promise<void> {
   const { disk } = log.context;
   if (log.epochs.changed) {
@@ -58,7 +67,8 @@ async function sync(log: LogState): Promise<void> {
     await writeHint(disk, `${log.folder}/${EPOCHS_FILE}`, log.epochs.encode());
     log.folderChanged = true;
   }
-  // Before the snapshot, from which the next replay begins: it finds only what lies behind.
+  // Store aborted transactions before the snapshot, because replay rebuilds only the entries after the
+  // snapshot.
   if (await log.aborted.store(log.writtenEndOffset)) await disk.syncDirectory(log.folder);
   if (await log.snapshots.store(log.writtenEndOffset)) {
     await log.snapshots.prune(log.writtenEndOffset);

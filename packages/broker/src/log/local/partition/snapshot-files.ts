@@ -1,7 +1,9 @@
-// The observer's snapshots of one partition: taken when a segment begins and at checkpoints, stored as `<offset>.snapshot` once
-// the log below that offset is in the segments.
+// The producer snapshots of one partition. A snapshot is taken at each segment roll and checkpoint. It is
+// stored as `<offset>.snapshot` once all batches below its offset are in segments.
 //
-// Must stay true: a stored file is whole (written aside, then renamed) and describes batches that are durable; the newest two are kept.
+// Invariants:
+// - Files are written atomically and describe only durable batches.
+// - The two newest files are kept.
 import type { Disk } from '@moldau/runtime';
 
 import { offsetName, parseOffsetName } from './partition-files.ts';
@@ -11,7 +13,7 @@ const KEPT_SNAPSHOTS = 2;
 
 export interface SnapshotMark {
   readonly offset: number;
-  /** There is a file; otherwise there was nothing to remember. */
+  /** False if the state was empty and no file was written. */
   readonly stored: boolean;
 }
 
@@ -35,12 +37,12 @@ export class SnapshotFiles {
     if ((this.#taken.at(-1) ?? this.#newest)?.offset !== offset) this.#taken.push({ offset, content });
   }
 
-  /** The log ends at `offset` again. */
+  /** Drops pending snapshots above `offset` after a failed commit. */
   truncate(offset: number): void {
     this.#taken = this.#taken.filter((snapshot) => snapshot.offset <= offset);
   }
 
-  /** Stores what was taken at or below `writtenOffset`. Returns whether the folder changed. */
+  /** Stores the pending snapshots at or below `writtenOffset`. Returns true if the directory changed. */
   async store(writtenOffset: number): Promise<boolean> {
     let changed = false;
     while (this.#taken.length > 0 && this.#taken[0]!.offset <= writtenOffset) {
@@ -70,7 +72,7 @@ export class SnapshotFiles {
     return readWhole(this.#disk, `${this.#folder}/${offsetName(offset)}.snapshot`);
   }
 
-  /** Removes all but the newest, and those above the end of the log. */
+  /** Deletes all but the newest snapshots, and any above the log end offset. */
   async prune(endOffset: number): Promise<void> {
     let kept = 0;
     for (const offset of await this.list()) {

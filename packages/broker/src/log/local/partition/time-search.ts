@@ -1,4 +1,5 @@
-// Batches by timestamp. The index brings near, then headers are compared; the caller decodes the batch to find the record.
+// Timestamp lookups. The time index gives a starting position, then batch headers are compared. The caller
+// decodes the batch to find the record.
 import { batchBaseOffset, batchLastOffset } from '@moldau/protocol/records/batch-header.ts';
 
 import type { AppendedBatch, FoundBatch } from '../../partition-log.ts';
@@ -8,14 +9,17 @@ import { readLog } from './partition-reader.ts';
 import type { Segment } from '../segment/segment.ts';
 import { scanSegment } from '../segment/segment-scan.ts';
 
-/** The first batch that has a record of `timestamp` or later, from the log start and `fromOffset` on. */
+/**
+ * Returns the first batch at or after the log start and `fromOffset` that has a record with at least this
+ * timestamp.
+ */
 export async function findByTimestamp(
   log: LogState,
   timestamp: number,
   fromOffset: number,
 ): Promise<FoundBatch | undefined> {
   const start = (): number => Math.max(log.startOffset, fromOffset);
-  // What is in no segment now may be in one when the segments have been searched: take hold of it first.
+  // Capture the unflushed batches first, because they may be flushed while the segments are searched.
   const tail = unwritten(log);
   for (const segment of await log.segments.load()) {
     if (segment.deleted || segment.written.size === 0) continue;
@@ -24,7 +28,7 @@ export async function findByTimestamp(
       const found = await findInSegment(segment, timestamp, start());
       if (found !== undefined) return found;
     } catch (error) {
-      // Compaction has replaced it, and it is gone.
+      // Compaction replaced the segment, so start over.
       if (segment.replaced) return findByTimestamp(log, timestamp, fromOffset);
       throw error;
     }
@@ -33,7 +37,7 @@ export async function findByTimestamp(
   return batch === undefined ? undefined : { bytes: batch.bytes, baseOffset: batch.baseOffset };
 }
 
-/** The first batch that has the largest timestamp, from the log start and `fromOffset` on. */
+/** Returns the first batch with the largest timestamp, at or after the log start and `fromOffset`. */
 export async function findMaxTimestamp(log: LogState, fromOffset: number): Promise<FoundBatch | undefined> {
   const start = (): number => Math.max(log.startOffset, fromOffset);
   const tail = unwritten(log);
@@ -57,7 +61,10 @@ export async function findMaxTimestamp(log: LogState, fromOffset: number): Promi
   return bytes === undefined ? undefined : { bytes, baseOffset: batchBaseOffset(bytes, 0) };
 }
 
-/** From the log's start on. Undefined: compaction has replaced the segment, and it is gone. */
+/**
+ * Returns the segment's largest timestamp from `startOffset` on, or undefined if compaction has replaced the
+ * segment.
+ */
 async function largestOf(
   segment: Segment,
   startOffset: number,
@@ -86,7 +93,7 @@ function unwritten(log: LogState): AppendedBatch[] {
   const batches: AppendedBatch[] = [];
   for (let i = log.tail.written; i < log.tail.durable; i++) {
     const batch = log.tail.at(i);
-    // Held for good: what is found is decoded by the caller at some later time.
+    // Never released, because the caller decodes the batch at an unknown later time.
     batch.memory?.retain();
     batches.push(batch);
   }

@@ -1,12 +1,10 @@
-// What a checkpoint may say of one partition: as much of the log as lies in its segments.
-//
-//   segments  [0 ...][1000 ... written]      memory  [....]
-//                              ^ endOffset, sizeInBytes, the active segment's progress: up to here
-//
-// Must stay true: it names no segment that lies below the start, since that one is about to go.
 import type { PartitionCheckpoint } from '../checkpoint-file.ts';
 import type { LogState } from './log-state.ts';
 
+/**
+ * Builds a checkpoint entry for the part of the log that is in segments. It never refers to a segment below
+ * the start offset, because that segment is about to be deleted.
+ */
 export function writtenCheckpoint(log: LogState): Omit<PartitionCheckpoint, 'snapshot' | 'aborted'> {
   const { id, startOffset, writtenEndOffset: endOffset, segments } = log;
   let active: PartitionCheckpoint['active'];

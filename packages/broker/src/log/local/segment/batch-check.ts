@@ -1,4 +1,3 @@
-// Whether stored bytes are the very batch that the write-ahead log tells of.
 import {
   BATCH_MAGIC,
   batchBaseOffset,
@@ -12,7 +11,7 @@ import {
 
 import type { FrameBatchEntry } from '../wal/wal-frame.ts';
 
-/** True when `bytes[at...]` is the very batch that `entry` describes, every byte of it. */
+/** Returns true if the batch at `at` is intact and matches the WAL frame's entry. */
 export function isBatchOf(bytes: Uint8Array, at: number, entry: FrameBatchEntry): boolean {
   return (
     at + entry.length <= bytes.length &&

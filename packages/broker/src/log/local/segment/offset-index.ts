@@ -1,21 +1,21 @@
-// The sparse offset index of one segment, in Kafka's `.index` format: of every few kilobytes one batch.
+// The sparse offset index of a segment, in Kafka's `.index` format. It has one entry every few kilobytes.
 //
 //   int32  last offset of the batch, relative to the segment's base offset
 //   int32  position of the batch in the .log file
 //
-// Must stay true: both columns grow from entry to entry.
+// Invariants: both columns increase.
 export const OFFSET_INDEX_ENTRY_BYTES = 8;
 const FIRST_CAPACITY = 16;
 
 export interface IndexEntry {
   /** The last offset of the batch, relative to the segment's base offset. */
   readonly relativeOffset: number;
-  /** Where the batch begins in the .log file. */
+  /** The position of the batch in the `.log` file. */
   readonly position: number;
 }
 
 export class OffsetIndex {
-  /** Pairs: relative offset, position. */
+  /** Alternating relative offsets and positions. */
   #entries = new Uint32Array(0);
   #count = 0;
 
@@ -34,7 +34,7 @@ export class OffsetIndex {
     this.#count += 1;
   }
 
-  /** The newest entry that is not behind `relativeOffset`; a walk from its position on finds the batch that holds it. */
+  /** Returns the last entry at or before `relativeOffset`. Scanning from its position finds the batch. */
   lookup(relativeOffset: number): IndexEntry | undefined {
     let low = 0;
     let high = this.#count;
@@ -55,7 +55,7 @@ export class OffsetIndex {
     return { relativeOffset: this.#entries[number * 2]!, position: this.#entries[number * 2 + 1]! };
   }
 
-  /** The entries from number `from` on, as they are stored. */
+  /** Encodes the entries from index `from` on. */
   encode(from: number): Uint8Array {
     const bytes = Buffer.alloc((this.#count - from) * OFFSET_INDEX_ENTRY_BYTES);
     let at = 0;
@@ -65,7 +65,7 @@ export class OffsetIndex {
     return bytes;
   }
 
-  /** Reads a stored index; entries from the first on that breaks the order or lies at `logSize` or behind are left out. */
+  /** Decodes a stored index. Stops at the first entry that is out of order or points at or past `logSize`. */
   static decode(stored: Uint8Array, logSize: number): OffsetIndex {
     const view = Buffer.from(stored.buffer, stored.byteOffset, stored.byteLength);
     const index = new OffsetIndex();

@@ -7,7 +7,7 @@ import { OpenFiles, StoredFile } from './open-files.ts';
 
 const MAX = 5;
 
-/** Files `0` to `count - 1` in a pool of `max`, on a disk that counts. */
+/** Creates `count` files in a pool of size `max`, on a disk that counts opens and syncs. */
 async function world(count: number, max = MAX) {
   const scheduler = SimulatedScheduler.fromSeed(1);
   const disk = new SimulatedDisk({ scheduler });

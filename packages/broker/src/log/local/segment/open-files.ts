@@ -1,24 +1,25 @@
-// Files that open when they are used and close again when others need their place, so that any number of segments needs few descriptors.
+// A pool of file descriptors. Files open on demand, and idle files are closed when the pool is full. Any
+// number of segments therefore needs only a limited number of descriptors.
 //
-//     closed --use--> waits for a place --> open, in use --> open, idle --another needs the place--> (synced if dirty) --> closed
-//
-// Must stay true:
-//   - never more than `max` are open, whatever is written, and whoever waits gets a place as soon as any file is idle;
-//   - a file with writes that were not synced is synced before it closes: the operating system tells of a failed write-back to those who have the
-//     file open. If that fails, the next `sync` says so.
+// Invariants:
+// - At most `max` files are open. A waiter gets a slot as soon as any file is idle.
+// - A dirty file is synced before it is evicted, because the OS reports write-back errors only to open
+//   descriptors. If that sync fails, the next `sync` throws the error.
 import type { Disk, DiskFile } from '@moldau/runtime';
 
-/** A file system makes several files durable for little more than the price of one. */
+/** Syncing several files concurrently costs little more than syncing one. */
 const SYNC_TOGETHER = 16;
 
 export class OpenFiles {
   readonly disk: Disk;
   readonly #max: number;
   readonly #open = new Set<StoredFile>();
-  /** Open files that nobody uses, the longest idle first: those with nothing to sync, and the others. No search among a thousand for each that opens. */
+  /**
+   * Idle files, least recently used first. Clean and dirty files are kept apart, so eviction needs no search.
+   */
   readonly #idle = new Set<StoredFile>();
   readonly #idleDirty = new Set<StoredFile>();
-  /** Places that are taken: open files, and those on their way to be opened or closed. */
+  /** Slots in use, including files that are being opened or closed. */
   #taken = 0;
   #waiting: (() => void)[] = [];
 
@@ -27,7 +28,7 @@ export class OpenFiles {
     this.#max = Math.max(1, max);
   }
 
-  /** Resolves once a file may be opened; `leave` gives the place back. */
+  /** Acquires a slot. Returns undefined if one was free, or else a promise that resolves once one is. */
   enter(): Promise<void> | undefined {
     if (this.#taken < this.#max) {
       this.#taken += 1;
@@ -50,7 +51,7 @@ export class OpenFiles {
     this.#open.add(file);
   }
 
-  /** Nobody uses the file now. */
+  /** Records that the file has no users. */
   idle(file: StoredFile): void {
     if (!this.#open.has(file)) return;
     (file.dirty ? this.#idleDirty : this.#idle).add(file);
@@ -66,16 +67,16 @@ export class OpenFiles {
   async close(): Promise<void> {
     const files = [...this.#open];
     for (const file of files) this.forget(file);
-    // Side by side: one of them may wait for the place of another.
+    // Close concurrently, because one file may be waiting for another's slot.
     const outcomes = await Promise.allSettled(files.map((file) => file.close()));
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
   }
 
-  /** Closes the file that was idle for the longest time: one with nothing to sync if there is any, else some that are synced side by side. */
+  /** Evicts the least recently used clean file. If there is none, evicts several dirty files concurrently. */
   #makeRoom(): void {
     for (const file of this.#idle) {
       if (!file.dirty) return this.#close(file);
-      // A sync of it failed, or recovery does not trust the last one.
+      // The file became dirty while idle, through a failed sync or during recovery.
       this.#idle.delete(file);
       this.#idleDirty.add(file);
     }
@@ -93,20 +94,20 @@ export class OpenFiles {
 }
 
 export class StoredFile {
-  /** Changed by `moveTo`; an open file is not touched by it. */
+  /** Updated by `moveTo`. An open descriptor stays valid. */
   path: string;
-  /** Has writes that were not synced. */
+  /** True if there are unsynced writes. */
   dirty = false;
   readonly #pool: OpenFiles;
   #handle: Promise<DiskFile> | undefined;
   #users = 0;
-  /** Writes so far: a sync covers those before it. */
+  /** Counts writes, to detect those that a sync did not cover. */
   #writes = 0;
-  /** It is being synced and closed because another file needs its place. */
+  /** The eviction in progress, if any. */
   #leaving: Promise<void> | undefined;
-  /** Why the sync failed that came before such a closing: what was written may be gone. */
+  /** The error of a failed sync during eviction. Written data may be lost. */
   #lost: unknown;
-  /** A rename under way: nobody opens the file meanwhile. */
+  /** The rename in progress, if any. Opening waits for it. */
   #moving: Promise<void> | undefined;
 
   constructor(pool: OpenFiles, path: string) {
@@ -152,12 +153,12 @@ export class StoredFile {
     return this.#use((file) => file.size());
   }
 
-  /** Makes the file if there is none. */
+  /** Creates the file if it does not exist. */
   create(): Promise<void> {
     return this.#use(async () => {}, 'create');
   }
 
-  /** Renames the file. Who has it open goes on, who wants to open it waits: no use of it sees the name that is gone. */
+  /** Renames the file. Current users continue, and new users wait until the rename is done. */
   async moveTo(path: string): Promise<void> {
     const move = async (): Promise<void> => {
       await this.#handle?.catch(() => {});
@@ -173,7 +174,7 @@ export class StoredFile {
     }
   }
 
-  /** Closes it once its users are done; the next use opens it again. */
+  /** Closes the file once its users are done. The next use reopens it. */
   async close(): Promise<void> {
     this.#pool.forget(this);
     await this.#leaving;
@@ -186,7 +187,7 @@ export class StoredFile {
     }
   }
 
-  /** Another file needs the place: syncs what has to be, and closes. Never rejects. */
+  /** Syncs the file if it is dirty and closes it, to free its slot. Never rejects. */
   makeWay(): void {
     const leaving = this.#leave().finally(() => {
       if (this.#leaving === leaving) this.#leaving = undefined;
@@ -195,7 +196,7 @@ export class StoredFile {
   }
 
   async #leave(): Promise<void> {
-    // A write that begins from here on waits until the file is open again: the sync below does not cover it.
+    // Writes that start from here on wait for the file to reopen, so this sync does not cover them.
     const writes = this.#writes;
     const file = await this.#takeHandle();
     if (file === undefined) return;
@@ -207,12 +208,15 @@ export class StoredFile {
         this.#lost = error;
       }
     }
-    // What counts has been synced.
+    // A close error is harmless after the sync.
     await file.close().catch(() => {});
     this.#pool.leave();
   }
 
-  /** The open file, which is the caller's to close; undefined when there is none, or it could not be opened (and has given its place back). */
+  /**
+   * Detaches the descriptor, which the caller must close. Returns undefined if the file is not open. A failed
+   * open has already released its slot.
+   */
   #takeHandle(): Promise<DiskFile | undefined> {
     const handle = this.#handle;
     this.#handle = undefined;

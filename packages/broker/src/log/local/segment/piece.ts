@@ -1,7 +1,7 @@
-// A piece of a segment as it was read: whole batches in one buffer, each of them checked.
+// Reads a chunk of verified batches from a segment.
 //
-// Must stay true: nothing is handed out that is not what was written. What the CRC of a batch does not cover (its base offset) has to follow
-// from the batch before or from the index.
+// Invariants: only verified batches are returned. The CRC does not cover the base offset, so that is checked
+// against the previous batch or the index.
 import {
   RECORD_BATCH_OVERHEAD,
   batchBaseOffset,
@@ -17,16 +17,16 @@ import type { LocalLogSettings } from '../settings.ts';
 
 export interface Piece extends Batches {
   readonly segment: Segment;
-  /** Where the last batch ends in the file. */
+  /** The file position after the last batch. */
   readonly filePosition: number;
 }
 
 type ReadSettings = Pick<LocalLogSettings, 'readAheadBytes' | 'verifyReads'>;
 
 /**
- * Reads on from a batch until there is a piece that begins with the batch that holds `offset` (or the first behind it, where compaction left
- * a gap); undefined when the segment ends before.
- * @throws LogError CORRUPT, DiskError
+ * Reads from `from` until it has a chunk that starts with the batch containing `offset`, or with the first
+ * batch after a compaction gap. Returns undefined if the segment ends first.
+ * @throws DiskError, or LogError `CORRUPT`
  */
 export async function readPiece(
   segment: Segment,
@@ -54,7 +54,7 @@ export async function readPiece(
 
 class PieceWalk {
   position: number;
-  /** What the batch at `position` needs to be read whole, as far as that is known. */
+  /** The read size needed for the batch at `position`, if known. */
   neededBytes = 0;
   readonly #segment: Segment;
   readonly #offset: number;
@@ -71,7 +71,9 @@ class PieceWalk {
     this.#verify = verify;
   }
 
-  /** Walks over what was read at `position`. Returns the piece, or undefined when more has to be read from the new `position` on. */
+  /**
+   * Parses the bytes read at `position`. Returns undefined if more must be read from the updated `position`.
+   */
   over(bytes: Uint8Array, memory: MemoryPiece | undefined): Piece | undefined {
     const segment = this.#segment;
     const first = this.position;
@@ -81,7 +83,8 @@ class PieceWalk {
     let at = 0;
     this.neededBytes = 0;
     while (at < bytes.length) {
-      // A batch that is damaged does not take the good ones before it with it: the piece ends, and the next read meets the damage.
+      // End the chunk before a corrupt batch, so that the preceding batches are still served. The next read
+      // reports the corruption.
       const size = this.#sizeAt(bytes, at, first, starts.length > 0);
       if (size === undefined) break;
       if (batchLastOffset(bytes, at) >= this.#offset) {
@@ -112,8 +115,8 @@ class PieceWalk {
   }
 
   /**
-   * The size of the batch at `at`, all of it checked but the CRC; undefined when it does not lie whole in `bytes`, or when there is none where good
-   * batches lie before.
+   * Validates the batch at `at`, except for its CRC, and returns its size. Returns undefined if the batch is
+   * incomplete, or is invalid but follows valid batches.
    */
   #sizeAt(bytes: Uint8Array, at: number, first: number, afterGood: boolean): number | undefined {
     const segment = this.#segment;

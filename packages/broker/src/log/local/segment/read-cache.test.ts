@@ -6,7 +6,7 @@ import { KB, LogWorld, appendMany, basesOf, range } from '../log-fixture.ts';
 const BATCHES = 50;
 const ONE_BATCH = { maxBytes: KB, atLeastOneBatch: true, upToOffset: Infinity };
 
-/** Twelve partitions that lie in segments only. A piece is one batch, and eight are read ahead at most. */
+/** Creates twelve flushed partitions. Each chunk is one batch, and read-ahead holds at most eight chunks. */
 async function stored(): Promise<{ world: LogWorld; logs: PartitionLog[] }> {
   const world = await LogWorld.start({
     readAheadBytes: KB,

@@ -1,8 +1,10 @@
-// What was read from segments lately, in pieces of whole batches. A consumer that reads on finds the next batches here without a
-// system call; the piece behind the last one it read is fetched ahead of it.
+// An LRU cache of chunks read from segments. A sequential consumer finds its next batches here without a
+// system call, and the following chunk is prefetched.
 //
-// Must stay true: a piece holds whole, checked batches of one segment; all pieces together stay below `readCacheBytes` (but for the one
-// just read), and those read ahead below half of it.
+// Invariants:
+// - A chunk holds complete, verified batches of one segment.
+// - Cached chunks total at most `readCacheBytes`, apart from the chunk just read. Read-ahead uses at most
+//   half as much.
 import { LogError } from '../../partition-log.ts';
 import { PiecesAhead } from '../../pieces-ahead.ts';
 import { ReusedMemory } from '../../reused-memory.ts';
@@ -11,17 +13,20 @@ import type { Segment } from './segment.ts';
 import type { Located } from './segment-scan.ts';
 import type { LocalLogSettings } from '../settings.ts';
 
-/** So many finished segments keep their indexes in memory: 5 MB each at 1 GB and the default density. */
+/**
+ * The number of finished segments whose indexes stay in memory. A 1 GB segment has about 5 MB of indexes by
+ * default.
+ */
 const MAX_INDEXED_SEGMENTS = 8;
 
 export class ReadCache {
   readonly #settings: LocalLogSettings;
   readonly #memory: ReusedMemory;
-  /** In order of use, the least recent first. */
+  /** Least recently used first. */
   readonly #pieces = new Set<Piece>();
   readonly #bySegment = new Map<Segment, Piece[]>();
   readonly #ahead: PiecesAhead<Segment, Piece>;
-  /** Segments whose indexes are in memory because they were read, the least recent first. */
+  /** Segments whose indexes were loaded for reads, least recently used first. */
   readonly #indexed = new Set<Segment>();
   #bytes = 0;
 
@@ -35,7 +40,7 @@ export class ReadCache {
     return this.#bytes;
   }
 
-  /** The piece that holds `offset`, if it is there. */
+  /** Returns the cached chunk that contains `offset`, if any. */
   find(segment: Segment, offset: number): Piece | undefined {
     const pieces = this.#bySegment.get(segment);
     if (pieces === undefined) return undefined;
@@ -50,8 +55,8 @@ export class ReadCache {
   }
 
   /**
-   * Reads the piece that holds `offset` (or begins behind it, where compaction left a gap); undefined when the segment ends before. It is held for
-   * the caller, who releases its memory after the last look: the cache may have dropped it by then.
+   * Reads the chunk that contains `offset`, or the first chunk after a compaction gap. Returns undefined if
+   * the segment ends first. The caller must release the chunk's buffer after use.
    */
   async load(segment: Segment, offset: number): Promise<Piece | undefined> {
     const pieces = this.#bySegment.get(segment);
@@ -69,7 +74,7 @@ export class ReadCache {
     return piece === undefined ? undefined : this.#keepForCaller(piece);
   }
 
-  /** The piece has been read to its end: fetches what follows. */
+  /** Prefetches the chunk after `chunk`. */
   readAhead(piece: Piece): void {
     const { segment, filePosition, lastOffset } = piece;
     if (filePosition >= segment.written.size || this.find(segment, lastOffset + 1) !== undefined) return;
@@ -77,7 +82,7 @@ export class ReadCache {
   }
 
   forget(segment: Segment): void {
-    // Each leaves the list meanwhile.
+    // Iterate over a copy, because `#drop` modifies the list.
     for (const piece of this.#bySegment.get(segment)?.slice() ?? []) this.#drop(piece);
     this.#ahead.drop(segment);
     this.#indexed.delete(segment);
@@ -90,7 +95,8 @@ export class ReadCache {
       return await this.#read(segment, located, offset);
     } catch (error) {
       if (!(error instanceof LogError) || located.position === 0) throw error;
-      // The index may be what is wrong: only the .log file itself can tell. If that is, the place found first is the one to report.
+      // The index may be corrupt, so rebuild it from the `.log` file. If that fails too, report the original
+      // error.
       try {
         await segment.indexes.rebuild();
       } catch {
@@ -138,7 +144,7 @@ export class ReadCache {
   }
 }
 
-/** Where the next piece begins. */
+/** Returns the position of the next chunk. */
 function behind(piece: Piece): Located {
   return { position: piece.filePosition, lastOffset: undefined, baseOffset: piece.lastOffset + 1 };
 }

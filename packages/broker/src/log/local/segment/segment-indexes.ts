@@ -1,12 +1,15 @@
-// The two sparse indexes over a segment's .log file, in memory while the segment is written or read:
+// A segment's two sparse indexes, kept in memory while the segment is written or read. Both get an entry
+// every `index.interval.bytes`.
 //
-//   .index       relative offset of a batch's last record -> position     one entry every index.interval.bytes
-//   .timeindex   largest timestamp so far                 -> its offset   likewise
+//   .index       relative last offset of a batch -> its position
+//   .timeindex   largest timestamp so far        -> its offset
 //
-// Their files follow: at the end of the segment, at a clean stop, and every `INDEX_WRITE_ENTRIES` entries, without a sync.
+// The files are written without fsync when the segment is finished, at a clean shutdown, and every
+// `INDEX_WRITE_ENTRIES` entries.
 //
-// Must stay true: what is missing or wrong in the files is made again from the .log file; an entry is believed only if the batch that it leads to
-// agrees.
+// Invariants:
+// - Missing or invalid entries are rebuilt from the `.log` file.
+// - An entry is trusted only if the batch that it points to matches.
 import assert from 'node:assert/strict';
 
 import type { Disk } from '@moldau/runtime';
@@ -20,15 +23,15 @@ import { SegmentProgress } from './segment-progress.ts';
 import { scanSegment, type Located, type ScannedSegment } from './segment-scan.ts';
 import { TIME_INDEX_ENTRY_BYTES, TimeIndex } from './time-index.ts';
 
-/** So many new index entries are written to the index files while a segment grows. */
+/** The index files of the active segment are written after this many new entries. */
 const INDEX_WRITE_ENTRIES = 512;
-/** `log.index.interval.bytes`: how dense an index is that is made again without knowing the topic's setting. */
+/** The default of `log.index.interval.bytes`. Used for rebuilds, which do not know the topic's config. */
 const DEFAULT_INDEX_INTERVAL_BYTES = 4096;
 
-/** What the indexes have to know of their segment. */
+/** The view of a segment that its indexes need. */
 interface IndexedSegment extends ScannedSegment {
   readonly written: SegmentProgress;
-  /** The .log file exists. */
+  /** True if the `.log` file exists. */
   readonly created: boolean;
   path(kind: '.index' | '.timeindex'): string;
 }
@@ -39,11 +42,11 @@ export class SegmentIndexes {
   #offsets: OffsetIndex | undefined;
   #times: TimeIndex | undefined;
   #loading: Promise<void> | undefined;
-  /** Entries that the index files have. */
+  /** The number of entries in the index files. */
   #storedOffsets = 0;
   #storedTimes = 0;
 
-  /** `isNew`: the segment has no files, so there is nothing to load. */
+  /** @param isNew true if the segment has no files to load yet */
   constructor(segment: IndexedSegment, disk: Disk, isNew: boolean) {
     this.#segment = segment;
     this.#disk = disk;
@@ -61,28 +64,32 @@ export class SegmentIndexes {
     return this.#loading;
   }
 
-  /** Where to begin walking for the batch that holds `offset`. */
+  /** Returns where to start scanning for the batch that contains `offset`. */
   async locate(offset: number): Promise<Located> {
-    // No index is needed for the beginning of the file: whoever reads one small segment after the other opens nothing else.
+    // The start of the file needs no index. A sequential read of small segments therefore opens no index
+    // files.
     if (offset <= this.#segment.baseOffset) return this.#located(undefined);
     await this.load();
     return this.#located(this.#offsets?.lookup(offset - this.#segment.baseOffset));
   }
 
-  /** Where to begin walking for the first batch that is as new as `timestamp`. */
+  /** Returns where to start scanning for the first batch at or after `timestamp`. */
   async locateTime(timestamp: number): Promise<Located> {
     await this.load();
     return this.#located(this.#offsets?.lookup(this.#times?.lookup(timestamp) ?? 0));
   }
 
-  /** A batch that ends at `lastOffset` begins at `position`; `written` has its timestamp. */
+  /** Indexes the batch at `position`. The segment's `written` state must already include it. */
   add(lastOffset: number, position: number): void {
     const { baseOffset, written } = this.#segment;
     this.#offsets!.append(lastOffset - baseOffset, position);
     this.#times!.append(written.maxTimestamp, written.maxTimestampOffset - baseOffset);
   }
 
-  /** Writes new index entries to the index files when there are many, or all of them when `finished` says that no batch follows for now. */
+  /**
+   * Writes the new entries to the files if there are enough of them, or unconditionally if `finished` is
+   * true.
+   */
   async write(finished: boolean): Promise<void> {
     const offsetIndex = this.#offsets;
     const timeIndex = this.#times;
@@ -111,7 +118,7 @@ export class SegmentIndexes {
     this.#storedTimes = times;
   }
 
-  /** Makes the index files durable too, as far as they are there. */
+  /** Fsyncs both index files. */
   async sync(): Promise<void> {
     for (const kind of ['.index', '.timeindex'] as const) {
       const file = await this.#disk.open(this.#segment.path(kind), { mode: 'create' });
@@ -123,14 +130,14 @@ export class SegmentIndexes {
     }
   }
 
-  /** Lets go of the memory; the files are read again when they are needed. Not while they are read: somebody needs them now. */
+  /** Frees the in-memory indexes, unless they are being loaded. They are reloaded on demand. */
   drop(): void {
     if (this.#loading !== undefined) return;
     this.#offsets = undefined;
     this.#times = undefined;
   }
 
-  /** Makes them again from the .log file alone. */
+  /** Rebuilds both indexes from the `.log` file. */
   async rebuild(): Promise<void> {
     this.#offsets = new OffsetIndex();
     this.#times = new TimeIndex();
@@ -170,7 +177,7 @@ export class SegmentIndexes {
       this.#storedOffsets = offsetIndex.count;
       this.#storedTimes = timeIndex.count;
       await this.#indexFrom(this.#located(offsetIndex.last));
-      // The files are not synced: after a power cut the one may have lost its end, and the other not.
+      // The files are not synced, so a power failure may have truncated only the time index.
       if (unknown) await this.#findLargestFrom(timeIndex.last?.relativeOffset ?? 0);
     } catch (error) {
       if (!(error instanceof LogError) || offsetIndex.count === 0) throw error;
@@ -178,7 +185,7 @@ export class SegmentIndexes {
     }
   }
 
-  /** Walks from an indexed batch (or the beginning) to the end, adding the entries that are missing. */
+  /** Scans from an indexed batch, or from the start, to the end and adds the missing entries. */
   async #indexFrom(located: Located): Promise<void> {
     const timeIndex = this.#times!;
     const progress = new SegmentProgress();
@@ -207,7 +214,7 @@ export class SegmentIndexes {
     this.#segment.written.bytesSinceIndex = progress.bytesSinceIndex;
   }
 
-  /** Looks for a larger timestamp than the time index has, behind what its last entry stands for. */
+  /** Scans the batches after the last time index entry for a larger timestamp. */
   async #findLargestFrom(relativeOffset: number): Promise<void> {
     const { written } = this.#segment;
     await scanSegment(this.#segment, {

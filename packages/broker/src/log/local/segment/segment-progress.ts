@@ -1,11 +1,11 @@
-// What a segment knows of the batches in it so far, batch by batch. Kept twice: for what has been appended (decides when the
-// next segment begins) and for what has been written to the file (decides where index entries go). Both take the same steps
-// over the same batches and so end up the same.
+// Running totals of a segment, updated per batch. A segment has two instances. One tracks appended batches
+// and decides when to roll. The other tracks written batches and decides where index entries go. Both see the
+// same batches, so they converge.
 import type { AppendedBatch } from '../../partition-log.ts';
 
 export interface SegmentProgressState {
   readonly size: number;
-  /** Of the first batch, for `segment.ms`; -1: none. */
+  /** The max timestamp of the first batch, or -1. Used for `segment.ms`. */
   readonly firstTimestamp: number;
   readonly maxTimestamp: number;
   /** The last offset of the batch with the largest timestamp. */
@@ -40,7 +40,7 @@ export class SegmentProgress implements SegmentProgressState {
     this.indexEntries = state.indexEntries;
   }
 
-  /** Takes one batch; true when an index entry for it is due, as Kafka's own log puts them. */
+  /** Adds one batch. Returns true if it needs an index entry, by the same rule as Kafka. */
   advance(
     batch: Omit<AppendedBatch, 'bytes' | 'leaderEpoch'>,
     sizeInBytes: number,

@@ -1,4 +1,4 @@
-// Walks over the batches in a segment file, by their headers.
+// Scans the batches of a segment file.
 import {
   RECORD_BATCH_OVERHEAD,
   batchBaseOffset,
@@ -9,29 +9,35 @@ import { LogError } from '../../partition-log.ts';
 import { hasGoodCrc, plausibleBatchSize } from '../../batch-check.ts';
 import type { StoredFile } from './open-files.ts';
 
-/** What a walk has to know of a segment. */
+/** The view of a segment that a scan needs. */
 export interface ScannedSegment {
   readonly baseOffset: number;
   readonly log: StoredFile;
   readonly written: { readonly size: number };
-  /** Whether a batch may begin at `offset` where the one before ended at `expected`. */
+  /** Returns true if a batch may start at `offset` when the previous batch ended at `expected`. */
   follows(expected: number | undefined, offset: number): boolean;
 }
 
-/** A batch in a segment, as the index has it. */
+/** The start of a batch in a segment. */
 export interface Located {
   readonly position: number;
-  /** The last offset of the batch there, which tells a damaged index; undefined at the beginning of the file. */
+  /**
+   * The batch's last offset according to the index, used to detect a corrupt index. Undefined if not from the
+   * index.
+   */
   readonly lastOffset: number | undefined;
-  /** The offset at which the batch begins, where that is known. */
+  /** The batch's expected base offset, if known. */
   readonly baseOffset: number | undefined;
 }
 
 export interface ScanOptions {
   readonly from: Located;
-  /** Read and check each batch whole; otherwise only headers are read and seen by `onBatch`. */
+  /** If true, each batch is read in full and its CRC is verified. Otherwise only headers are read. */
   readonly whole: boolean;
-  /** Gets each batch in order; `bytes` is used again afterwards. Returning false ends the walk, a promise holds it up. */
+  /**
+   * Receives each batch in order. `bytes` is reused after the call. Return false to stop. A returned promise
+   * is awaited.
+   */
   readonly onBatch: (
     bytes: Uint8Array,
     at: number,
@@ -43,8 +49,8 @@ export interface ScanOptions {
 const BLOCK_BYTES = 256 * 1024;
 
 /**
- * Walks to the end of what is written.
- * @throws LogError CORRUPT, saying where, when what is there cannot be a batch
+ * Scans to the end of the written data.
+ * @throws LogError `CORRUPT`, with the position of the invalid batch
  */
 export async function scanSegment(segment: ScannedSegment, options: ScanOptions): Promise<void> {
   const file = segment.log;

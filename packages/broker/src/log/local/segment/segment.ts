@@ -1,11 +1,11 @@
-// One segment of a partition: its .log file, the two sparse indexes over it (segment-indexes.ts), and the name of the index of aborted transactions
-// (which aborted-transactions.ts keeps).
+// One segment of a partition: its `.log` file, its offset and time indexes, and its transaction index file.
 //
-//   appended (planned)   decides when the next segment begins; may be taken back when a commit fails
-//   written              what the file holds and the indexes cover; only this is read
+// - `planned` includes all appended batches. It decides when to roll, and is rolled back if a commit fails.
+// - `written` covers the batches that are in the file and the indexes. Only these are read.
 //
-// Must stay true: bytes of the .log file below `written.size` never change, and whatever lies behind is of no one's concern: it is cut off
-// before the first write of a process.
+// Invariants:
+// - Bytes below `written.size` never change.
+// - Bytes after it are ignored, and are truncated before the process first writes to the segment.
 import type { Disk } from '@moldau/runtime';
 import { RECORD_BATCH_OVERHEAD, batchMaxTimestamp } from '@moldau/protocol/records/batch-header.ts';
 
@@ -15,7 +15,7 @@ import { CLEANED_SUFFIX, DELETED_SUFFIX, SEGMENT_FILES, offsetName } from '../pa
 import { SegmentIndexes } from './segment-indexes.ts';
 import { SegmentProgress, type SegmentProgressState } from './segment-progress.ts';
 
-/** A batch that has been written: with its bytes, or only its length. */
+/** A written batch, given either by its bytes or by its length. */
 export interface WrittenBatch {
   readonly baseOffset: number;
   readonly lastOffset: number;
@@ -27,34 +27,34 @@ export interface WrittenBatch {
 export class Segment {
   readonly baseOffset: number;
   readonly log: StoredFile;
-  /** `.txnindex`: the transactions whose abort markers lie in the segment. There is a file only if there are any. */
+  /** The `.txnindex` file. It exists only if the segment contains abort markers. */
   readonly aborted: StoredFile;
-  /** Whether that file is there; undefined: not looked yet. */
+  /** Whether the `.txnindex` file exists. Undefined until checked. */
   hasAborted: boolean | undefined;
   readonly indexes: SegmentIndexes;
   readonly written: SegmentProgress;
   planned: SegmentProgress;
-  /** The .log file exists (as far as this process knows). */
+  /** True if the `.log` file is known to exist. */
   created: boolean;
-  /** Unsynced bytes, or a file whose folder entry was not synced. */
+  /** True if the file has unsynced bytes or was just created. */
   dirty = false;
-  /** No batch follows, and the index files are complete. */
+  /** True once the segment accepts no more batches and its index files are complete. */
   finished = false;
-  /** Recovery: what lies behind may still turn out to count. */
+  /** Set during recovery, when later WAL frames may still refer to the trailing bytes. */
   trimLater = false;
-  /** Its entry in the folder survives. */
+  /** True once the file's directory entry is durable. */
   entryDurable: boolean;
-  /** Offsets within may be missing. */
+  /** True if the segment may have offset gaps. */
   compacted = false;
-  /** Retention or compaction has taken it out of the log. */
+  /** True once retention or compaction has removed the segment from the log. */
   deleted = false;
-  /** ... compaction: what it held is in another segment now, as far as it counts. */
+  /** True if compaction has moved the surviving records to another segment. */
   replaced = false;
   readonly #disk: Disk;
   readonly #pathStem: string;
-  /** Behind the usual names of its files: nothing while it is in the log. */
+  /** The suffix of the file names, such as `.cleaned`. Empty while the segment is in the log. */
   #suffix: string;
-  /** Nothing lies behind `written.size`. */
+  /** True if the file has no bytes after `written.size`. */
   #trimmed: boolean;
 
   constructor(
@@ -79,7 +79,7 @@ export class Segment {
     this.indexes = new SegmentIndexes(this, files.disk, existing === undefined);
   }
 
-  /** The file's last byte was sealed long ago: a segment found in the folder, all of it durable. */
+  /** Opens an older segment found in the directory. All of its content is durable. */
   static async sealed(files: OpenFiles, folder: string, baseOffset: number): Promise<Segment> {
     const segment = new Segment(files, folder, baseOffset, new SegmentProgress());
     const size = await files.disk.fileSize(segment.log.path);
@@ -90,26 +90,28 @@ export class Segment {
     return segment;
   }
 
-  /** One that compaction writes aside, with gaps between its offsets. */
+  /** Creates an output segment for compaction. */
   static cleaned(files: OpenFiles, folder: string, baseOffset: number): Segment {
     const segment = new Segment(files, folder, baseOffset, undefined, CLEANED_SUFFIX);
     segment.compacted = true;
     return segment;
   }
 
-  /** The path of one of its files. */
   path(kind: (typeof SEGMENT_FILES)[number]): string {
     return this.#pathStem + kind + this.#suffix;
   }
 
-  /** Writes batches behind what is written. @throws DiskError, with nothing changed but bytes that do not count */
+  /**
+   * Appends batches to the file.
+   * @throws DiskError, which leaves only uncommitted trailing bytes
+   */
   async write(batches: readonly AppendedBatch[], indexIntervalBytes: number): Promise<void> {
     await this.prepareToWrite();
     await this.writeBehind(batches);
     this.wrote(batches, indexIntervalBytes);
   }
 
-  /** Writes bytes behind what counts; they count once `wrote` says so. */
+  /** Writes batches after `written.size`. They take effect when `commitWrite` is called. */
   async writeBehind(batches: readonly AppendedBatch[]): Promise<void> {
     const trimmed = this.#trimmed;
     this.#trimmed = false;
@@ -121,14 +123,14 @@ export class Segment {
     this.#trimmed = trimmed;
   }
 
-  /** The same, and makes the whole segment durable. */
+  /** Like `writeUncommitted`, and also makes the whole segment durable. */
   async writeBehindDurably(batches: readonly AppendedBatch[]): Promise<void> {
     if (this.dirty || this.log.dirty) {
       await this.writeBehind(batches);
       await this.sync();
       return;
     }
-    // All before is durable, so that only these bytes have to be.
+    // All earlier bytes are durable, so only these need to be synced.
     const trimmed = this.#trimmed;
     this.#trimmed = false;
     this.dirty = true;
@@ -140,12 +142,12 @@ export class Segment {
     this.#trimmed = trimmed;
   }
 
-  /** What was written behind does not count. */
+  /** Abandons an uncommitted write. Its bytes are truncated later. */
   abandonBehind(): void {
     this.#trimmed = false;
   }
 
-  /** The batches were written behind what was: they count now. */
+  /** Adds batches that are already in the file to the `written` state and the indexes. */
   wrote(batches: readonly WrittenBatch[], indexIntervalBytes: number): void {
     this.dirty = true;
     for (const batch of batches) {
@@ -156,7 +158,7 @@ export class Segment {
     }
   }
 
-  /** Makes the file if there is none, loads the indexes, and cuts off what a crash has left behind. */
+  /** Creates the file if necessary, loads the indexes, and truncates bytes left by a crash. */
   async prepareToWrite(): Promise<void> {
     if (!this.created) {
       await this.log.create();
@@ -167,7 +169,10 @@ export class Segment {
     if (!this.trimLater) await this.trim();
   }
 
-  /** @throws LogError CORRUPT, DiskError NOT_FOUND: the file has not all that was written */
+  /**
+   * Checks that the file contains all written bytes.
+   * @throws LogError `CORRUPT` or DiskError `NOT_FOUND`
+   */
   async check(): Promise<void> {
     if (this.created) this.#checkSize(await this.#disk.fileSize(this.log.path));
   }
@@ -180,7 +185,7 @@ export class Segment {
     );
   }
 
-  /** Cuts off what does not count. */
+  /** Truncates uncommitted trailing bytes. */
   async trim(): Promise<void> {
     if (!this.#trimmed && this.created) {
       const size = await this.log.size();
@@ -193,7 +198,7 @@ export class Segment {
     }
   }
 
-  /** The largest timestamp in the file and the last offset of its batch; -1 when there is none. */
+  /** Returns the largest timestamp and the last offset of its batch. Both are -1 if there is none. */
   async largestTimestamp(): Promise<{ readonly timestamp: number; readonly offset: number }> {
     if (this.written.maxTimestamp < 0 && this.written.size > 0) {
       await this.indexes.load();
@@ -201,7 +206,7 @@ export class Segment {
     return { timestamp: this.written.maxTimestamp, offset: this.written.maxTimestampOffset };
   }
 
-  /** The timestamp of the first batch; -1 when there is none. */
+  /** Returns the max timestamp of the first batch, or -1 if there is none. */
   async firstTimestamp(): Promise<number> {
     if (this.written.firstTimestamp < 0 && this.written.size > 0) {
       const header = new Uint8Array(RECORD_BATCH_OVERHEAD);
@@ -218,24 +223,23 @@ export class Segment {
     this.dirty = false;
   }
 
-  /** Lets go of the indexes' memory if the segment takes no more batches. */
+  /** Frees the in-memory indexes if the segment is finished. */
   dropIndexes(): void {
     if (this.finished) this.indexes.drop();
   }
 
-  /** Whether there is a `.txnindex` file. */
   async hasAbortedFile(): Promise<boolean> {
     this.hasAborted ??= await this.#disk.exists(this.aborted.path);
     return this.hasAborted;
   }
 
-  /** Takes the files out of the log's sight; they stay readable until `destroy`. */
+  /** Renames the files for deletion. They stay readable until `destroy`. */
   async retire(suffix = DELETED_SUFFIX): Promise<void> {
     this.deleted = true;
     await this.moveTo(suffix);
   }
 
-  /** Gives its files other names; the .log file, which makes them a segment, comes last. */
+  /** Renames the files. The `.log` file is renamed last, because it defines the segment. */
   async moveTo(suffix: string): Promise<void> {
     for (const kind of ['.index', '.timeindex'] as const) {
       const path = this.path(kind);
@@ -248,14 +252,17 @@ export class Segment {
     this.#suffix = suffix;
   }
 
-  /** Frees the disk space of a segment that is not in the log (any more). */
+  /** Deletes the files of a segment that is not in the log. */
   async destroy(): Promise<void> {
     await this.log.close();
     await this.aborted.close();
     for (const kind of SEGMENT_FILES) await this.#disk.remove(this.path(kind));
   }
 
-  /** Whether a batch may begin at `offset` where the one before ended at `expected`: compaction leaves gaps. */
+  /**
+   * Returns true if a batch may start at `offset` when the previous batch ended at `expected`. Only compacted
+   * segments may have gaps.
+   */
   follows(expected: number | undefined, offset: number): boolean {
     return expected === undefined || offset === expected || (this.compacted && offset > expected);
   }

@@ -1,9 +1,9 @@
-// The sparse time index of one segment, in Kafka's `.timeindex` format.
+// The sparse time index of a segment, in Kafka's `.timeindex` format.
 //
-//   int64  the largest timestamp of all batches up to the one of the offset
-//   int32  last offset of the batch that has it, relative to the segment's base offset
+//   int64  the largest timestamp so far
+//   int32  last offset of the batch with that timestamp, relative to the segment's base offset
 //
-// Must stay true: both columns grow from entry to entry. The last entry of a finished segment is its largest timestamp.
+// Invariants: both columns increase. The last entry of a finished segment holds its largest timestamp.
 export const TIME_INDEX_ENTRY_BYTES = 12;
 const FIRST_CAPACITY = 16;
 
@@ -21,7 +21,7 @@ export class TimeIndex {
     return { timestamp: this.#timestamps[this.#count - 1]!, relativeOffset: this.#offsets[this.#count - 1]! };
   }
 
-  /** Adds an entry unless it says nothing new. */
+  /** Adds an entry, unless its timestamp or offset does not increase. */
   append(timestamp: number, relativeOffset: number): void {
     const last = this.last;
     if (
@@ -44,7 +44,9 @@ export class TimeIndex {
     this.#count += 1;
   }
 
-  /** The relative offset up to which all batches are older than `timestamp`: a search by time begins there. */
+  /**
+   * Returns the relative offset at which to start a search. All batches up to it are older than `timestamp`.
+   */
   lookup(timestamp: number): number {
     let low = 0;
     let high = this.#count;
@@ -56,7 +58,7 @@ export class TimeIndex {
     return low === 0 ? 0 : this.#offsets[low - 1]!;
   }
 
-  /** The entries from number `from` on, as they are stored. */
+  /** Encodes the entries from index `from` on. */
   encode(from: number): Uint8Array {
     const bytes = Buffer.alloc((this.#count - from) * TIME_INDEX_ENTRY_BYTES);
     let at = 0;
@@ -67,7 +69,7 @@ export class TimeIndex {
     return bytes;
   }
 
-  /** Reads a stored index; undefined when it is not in order. */
+  /** Decodes a stored index. Returns undefined if it is truncated or out of order. */
   static decode(stored: Uint8Array): TimeIndex | undefined {
     const view = Buffer.from(stored.buffer, stored.byteOffset, stored.byteLength);
     if (view.length % TIME_INDEX_ENTRY_BYTES !== 0) return undefined;

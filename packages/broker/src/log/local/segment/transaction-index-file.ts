@@ -1,22 +1,22 @@
-// Reads and extends the `.txnindex` file of a segment, a block at a time: such a file has no bound, and nothing of it is kept in memory.
+// Reads and writes a segment's `.txnindex` file in blocks. Its size is unbounded, so it is never cached.
 //
-// Must stay true: an entry that cannot be right is told, never skipped: a record of an aborted transaction would be taken for committed.
+// Invariants: an invalid entry is reported, never skipped. Skipping it would make aborted records appear
+// committed.
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 import type { Segment } from './segment.ts';
 import { ABORTED_ENTRY_BYTES, decodeAborted, encodeAborted } from './transaction-index.ts';
 
-/** Entries read at a time: 17 kB. */
+/** Entries per read (17 kB). */
 const BLOCK_ENTRIES = 512;
 
-/** Where a walk ended. */
 export interface EndOfWalk {
-  /** Entries before that. */
+  /** The number of entries before the point where the scan stopped. */
   readonly count: number;
-  /** False: by something that is no entry. */
+  /** False if the scan stopped at invalid bytes. */
   readonly sound: boolean;
 }
 
-/** Visits the entries of markers from `fromOffset` on, until `visit` returns false. Resolves to how many entries lie before where it ended. */
+/** Visits the entries with markers at or after `fromOffset`, until `visit` returns false. */
 export async function walkAborted(
   segment: Segment,
   fromOffset: number,
@@ -42,12 +42,15 @@ export async function walkAborted(
   return { count: total, sound: size === total * ABORTED_ENTRY_BYTES };
 }
 
-/** How many entries the file has, whole ones. */
+/** Returns the number of complete entries in the file. */
 export async function countAborted(segment: Segment): Promise<number> {
   return Math.floor((await segment.aborted.size()) / ABORTED_ENTRY_BYTES);
 }
 
-/** The number of the first entry of the last block that begins before `fromOffset`: a search by single entries, where there are many. */
+/**
+ * Finds the last block that starts before `fromOffset` by binary search. Returns the index of its first
+ * entry.
+ */
 async function firstBlockWith(segment: Segment, fromOffset: number, total: number): Promise<number> {
   let low = 0;
   let high = Math.ceil(total / BLOCK_ENTRIES);
@@ -62,7 +65,7 @@ async function firstBlockWith(segment: Segment, fromOffset: number, total: numbe
   return low * BLOCK_ENTRIES;
 }
 
-/** Writes `entries` behind the first `count` of the file, which ends there then, durably. Makes the file if there is none. */
+/** Truncates the file to `count` entries, appends `entries` and fsyncs. Creates the file if necessary. */
 export async function writeAborted(
   segment: Segment,
   count: number,

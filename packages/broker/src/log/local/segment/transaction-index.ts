@@ -1,14 +1,13 @@
-// The index of aborted transactions of one segment, in Kafka's `.txnindex` format: an entry for each abort marker in the segment, in their order.
+// A segment's index of aborted transactions, in Kafka's `.txnindex` format. It has one entry per abort
+// marker. A segment without abort markers has no file.
 //
 //   int16  version = 0
-//   int64  producer id
+//   int64  producer ID
 //   int64  first offset of the transaction
-//   int64  last offset: that of the marker
-//   int64  last stable offset just after the marker
+//   int64  last offset (the marker)
+//   int64  last stable offset immediately after the marker
 //
-// A segment in which nothing was aborted has no file.
-//
-// Must stay true: last offsets grow from entry to entry.
+// Invariants: last offsets increase.
 import type { AbortedTransaction } from '../../aborted-transaction.ts';
 
 export const ABORTED_ENTRY_BYTES = 34;
@@ -27,7 +26,7 @@ export function encodeAborted(entries: readonly AbortedTransaction[]): Uint8Arra
   return bytes;
 }
 
-/** The entry at `at`; undefined when what is there cannot be one of a marker at `fromOffset` or behind. */
+/** Decodes the entry at `at`. Returns undefined if it is invalid or its marker is before `fromOffset`. */
 export function decodeAborted(
   bytes: Uint8Array,
   at: number,

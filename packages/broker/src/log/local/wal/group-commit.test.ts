@@ -1,4 +1,3 @@
-// Group commit, as transcripts of what observers are told and what the disk is asked to do.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 

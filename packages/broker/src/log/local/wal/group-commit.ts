@@ -1,13 +1,10 @@
-// Group commit: everything that waits, of all partitions, becomes durable by one write.
+// Group commit for the local engine. One durable write of one WAL frame commits the pending batches of all
+// partitions. Batches appended during the write join the next commit.
 //
-//     append --> waiting --defer--> in flight: one frame, one durable write --> committed: observers are told
-//                   ^                  |
-//                   |    what is appended meanwhile waits for the next         \-> failed: all that is not durable is discarded
-//
-// Must stay true:
-//   - one group is in flight at a time, so each frame knows that all before it were durable;
-//   - nothing is told to anyone before the write has resolved;
-//   - a failure reaches everything that was not durable, of every partition.
+// Invariants:
+// - Only one group is in flight at a time, so each frame proves that all earlier frames were durable.
+// - No observer is notified before the write has completed.
+// - A failure discards the non-durable batches of every partition.
 import type { Clock, Timer } from '@moldau/runtime';
 
 import type { LocalLogSettings } from '../settings.ts';
@@ -21,48 +18,56 @@ import {
   type WalPartition,
 } from './wal-frame.ts';
 
-/** A partition as the group commit sees it. */
+/** The view of a partition that the group commit needs. */
 export interface CommitMember extends WalPartition {
   readonly tail: Tail;
-  /** It is in the queue of those that wait. */
+  /** True while the partition is in the pending queue. */
   waiting: boolean;
-  /** A log start offset to make durable. */
+  /** A new log start offset to include in the commit. */
   readonly pendingStart: number | undefined;
-  /** A new segment begins at this offset. */
+  /** Returns true if a new segment starts at this offset. */
   beginsSegment(offset: number): boolean;
-  /** What was taken (`tail.taken`, the start offset) is durable, by the frame `sequence`. */
+  /**
+   * Called when frame `sequence` has made the batches below tail index `upTo`, and the start offset, durable.
+   */
   committed(upTo: number, start: number | undefined, sequence: number): void;
-  /** Where batches from `from` on would go in a segment, if they and all that no segment has yet fit into one. */
+  /**
+   * Returns where a direct write would put the batches from tail index `from` on. Returns undefined if they
+   * and the earlier unflushed batches cannot go to one segment.
+   */
   directTarget(from: number): DirectTarget | undefined;
-  /** Writes them and all before them there, durably; they count only once `commit` of the result is called. */
+  /**
+   * Durably writes all unflushed batches below `upTo` to the segment. They take effect when the result's
+   * `commit` is called.
+   */
   writeDirect(upTo: number, target: DirectTarget): Promise<DirectWrite>;
 }
 
 export interface DirectTarget {
   readonly segmentBase: number;
-  /** Of the first new batch, in the segment's file. */
+  /** The file position of the first new batch. */
   readonly position: number;
 }
 
-/** Bytes that are durable in a segment and do not count yet. Either method ends the partition's turn at its files. */
+/** A direct write that is durable but not yet committed. Either method releases the partition's I/O mutex. */
 export interface DirectWrite {
   commit(): void;
   abandon(): void;
 }
 
-/** One member's share of a group. */
+/** One partition's part of a group. */
 interface Share {
   readonly member: CommitMember;
   readonly from: number;
   readonly upTo: number;
   readonly start: number | undefined;
-  /** Set when the batches go straight to their segment. */
+  /** Set if the batches are written directly to their segment. */
   target: DirectTarget | undefined;
 }
 
 export interface GroupCommitState {
   readonly nextSequence: number;
-  /** Everything up to this frame is known to be durable. */
+  /** All frames up to this one are known to be durable. */
   readonly durableSequence: number;
 }
 
@@ -81,9 +86,9 @@ export class GroupCommit {
   #durableSequence: number;
   #idleMark: Timer | undefined;
   #settled: (() => void)[] = [];
-  /** What a failed commit means is for the store to decide; called before anything else happens. */
+  /** Called first when a commit fails, so that the store can handle the error. */
   onFailure: (error: unknown) => void = () => {};
-  /** Called after each group that is durable. */
+  /** Called after each successful commit. */
   onCommitted: () => void = () => {};
 
   constructor(clock: Clock, wal: WalFiles, settings: LocalLogSettings, state: GroupCommitState) {
@@ -94,12 +99,12 @@ export class GroupCommit {
     this.#durableSequence = state.durableSequence;
   }
 
-  /** The sequence of the next frame to be durable; frames below it are. */
+  /** The sequence number of the next frame. All earlier frames are durable. */
   get nextSequence(): number {
     return this.#nextSequence;
   }
 
-  /** Everything appended so far is durable or discarded. */
+  /** True if every appended batch is durable or discarded. */
   get idle(): boolean {
     return !this.#running && this.#waiting.length === 0;
   }
@@ -112,33 +117,33 @@ export class GroupCommit {
     this.#schedule();
   }
 
-  /** Resolves after the group that is in flight, or the next one, has ended, well or not. */
+  /** Resolves when the in-flight commit succeeds or fails, or the next one if none is in flight. */
   next(): Promise<void> {
     return new Promise((resolve) => this.#settled.push(resolve));
   }
 
-  /** Everything before is durable by other means (the write-ahead log was synced). */
+  /** Records that an fsync of the WAL has made all frames up to `sequence` durable. */
   synced(sequence: number): void {
     this.#durableSequence = Math.max(this.#durableSequence, sequence);
   }
 
-  /** Groups that have become durable. */
+  /** The number of successful commits. */
   count = 0;
-  /** Bytes that went straight to segments since the checkpoint that set this to 0. */
+  /** Bytes written directly since the last checkpoint, which resets this counter. */
   directBytes = 0;
 
-  /** No frame was written since the start. */
+  /** True if no frame has been written since startup. */
   get untouched(): boolean {
     return this.#untouched;
   }
 
-  /** What waited has been discarded. */
+  /** Clears the pending queue after its batches were discarded. */
   forgetWaiting(): void {
     for (const member of this.#waiting) member.waiting = false;
     this.#waiting = [];
   }
 
-  /** Takes nothing any more. */
+  /** Stops committing. */
   stop(): void {
     this.#stopped = true;
     this.#idleMark?.cancel();
@@ -164,7 +169,7 @@ export class GroupCommit {
     try {
       const direct = await this.#write(shares, bound);
       if (this.#stopped) {
-        // The store has failed meanwhile, and everything that was not durable has been given up.
+        // The store failed during the write and has discarded all non-durable batches.
         for (const write of direct) write.abandon();
         return;
       }
@@ -198,7 +203,7 @@ export class GroupCommit {
       const upTo = tail.end;
       for (let i = from; i < upTo; i++) bytes += tail.at(i).bytes.length;
       tail.taken = upTo;
-      // Up to two sections: batches, start offset.
+      // Each partition has up to two sections: batches and start offset.
       bound += 2 * sectionBytesBound(member.id, 0) + (upTo - from) * 28;
       shares.push({ member, from, upTo, start: member.pendingStart, target: undefined });
     }
@@ -210,7 +215,10 @@ export class GroupCommit {
     return { shares, bound: bound + bytes };
   }
 
-  /** Whether the group's bytes go straight to the segments: they are many for few partitions, and each has one segment to go to. */
+  /**
+   * Chooses direct writes if the group has many bytes for few partitions and each partition has a target
+   * segment.
+   */
   #aimDirectly(shares: readonly Share[], bytes: number): boolean {
     const { directMaxPartitions, directMinBytes } = this.#settings;
     if (shares.length > directMaxPartitions || bytes < directMinBytes * shares.length) return false;
@@ -276,21 +284,24 @@ export class GroupCommit {
     }
   }
 
-  /** The frame, and whatever it refers to, has been written. */
+  /** Called once the frame and its direct writes are complete. */
   #frameCounts(file: WalFile): void {
     if (this.#settings.durability === 'fsync') this.#durableSequence = this.#nextSequence;
     this.#wal.wrote(file, this.#frameBytes, this.#nextSequence);
     this.#nextSequence += 1;
   }
 
-  /** Records, once nothing follows for a while, that the last frame was durable: damage to it can then be told from a torn write. */
+  /**
+   * Schedules an empty frame for when the WAL becomes idle. Recovery can then distinguish corruption of the
+   * last frame from a torn write.
+   */
   #markWhenIdle(): void {
     if (this.#settings.durability !== 'fsync') return;
     this.#idleMark?.cancel();
     this.#idleMark = this.#clock.setTimer(this.#settings.idleMarkMs, () => void this.mark());
   }
 
-  /** Writes an empty frame, which says that all before it are durable. */
+  /** Writes an empty frame, which confirms that all earlier frames are durable. */
   async mark(): Promise<void> {
     this.#idleMark?.cancel();
     if (this.#untouched || this.#settings.durability !== 'fsync') return;

@@ -1,9 +1,13 @@
-// Copies a damaged file aside before anyone tries to repair it: `quarantine/<folder>-<name>` in the store's folder. A copy that is there already stays as it is.
+// Copies a corrupt file to `quarantine/<directory>-<name>` in the store's directory before any repair. An
+// existing copy is kept.
 import type { Disk } from '@moldau/runtime';
 
 const COPY_BYTES = 1024 * 1024;
 
-/** Returns the path of the copy, or of the original with a note when it could not be copied: the report matters more. */
+/**
+ * Returns the path of the copy. If copying fails, returns the original path with a note, so that the
+ * corruption is still reported.
+ */
 export async function quarantine(disk: Disk, storeFolder: string, path: string): Promise<string> {
   const folder = `${storeFolder}/quarantine`;
   const target = `${folder}/${path.split('/').slice(-2).join('-')}`;

@@ -1,14 +1,14 @@
-// The files of the write-ahead log: pre-allocated, filled one after the other, and used again once a checkpoint has made
-// their content unnecessary.
+// Manages the WAL files. They are preallocated, filled in sequence, and reused once a checkpoint has made
+// their content obsolete.
 //
 //            prepare                 seal                     release (a checkpoint)
 //     free ----------> next --> current --> sealed, sealed, ... --------> free
-//      ^ new ones are allocated when there is none
+//      ^ a new file is allocated if none is free
 //
-// Must stay true:
-//   - a file is used again only with an epoch that no file had before;
-//   - a sealed file stays as it is until `release` says that no frame in it is needed;
-//   - sealed files and the current one hold `walMaxBytes` at most; a commit waits for a checkpoint beyond that.
+// Invariants:
+// - A reused file gets an epoch that no file has had before.
+// - A sealed file is unchanged until `release` declares all of its frames obsolete.
+// - The sealed and current files total at most `walMaxBytes`. Beyond that, commits wait for a checkpoint.
 import type { Disk, DiskFile } from '@moldau/runtime';
 
 import { makeDurableDirectory } from '@moldau/runtime/small-files.ts';
@@ -20,7 +20,7 @@ export interface WalFile {
   readonly file: DiskFile;
   readonly capacity: number;
   epoch: number;
-  /** Where the next frame goes. */
+  /** The position of the next frame. */
   end: number;
   lastSequence: number;
 }
@@ -30,7 +30,7 @@ export interface WalFilesState {
   readonly nextFileNumber: number;
   /** Files whose content is not needed. */
   readonly free: WalFile[];
-  /** Full ones that are, until a checkpoint says otherwise. */
+  /** Full files that are needed until a checkpoint releases them. */
   readonly sealed: WalFile[];
 }
 
@@ -52,7 +52,7 @@ export class WalFiles {
   #current: WalFile | undefined;
   #next: Promise<WalFile> | undefined;
   #waiting: (() => void)[] = [];
-  /** Called when a file has been sealed, or a commit waits for one to be released. */
+  /** Called when a file has been sealed, or when a commit is waiting for a file to be released. */
   onSealed: () => void = () => {};
 
   constructor(disk: Disk, storeFolder: string, settings: LocalLogSettings, state: WalFilesState) {
@@ -65,36 +65,42 @@ export class WalFiles {
     this.#sealed = state.sealed;
   }
 
-  /** Bytes in files that only a checkpoint can free. */
+  /** Total size of the sealed files. */
   get sealedBytes(): number {
     let bytes = 0;
     for (const file of this.#sealed) bytes += file.capacity;
     return bytes;
   }
 
-  /** The last frame in files that only a checkpoint can free; 0 when there are none. */
+  /** The last frame in the sealed files, or 0 if there are none. */
   get sealedUpTo(): number {
     return this.#sealed.at(-1)?.lastSequence ?? 0;
   }
 
-  /** The epoch of the oldest file that holds frames from `sequence` on: no older file counts. */
+  /**
+   * Returns the epoch of the oldest file that holds frames from `sequence` on. Files with older epochs are
+   * obsolete.
+   */
   epochFloor(sequence: number): number {
     const oldest = this.#sealed.find((file) => file.lastSequence >= sequence) ?? this.#current;
     return oldest?.epoch ?? this.#nextEpoch;
   }
 
-  /** A commit waits for a checkpoint. */
+  /** True if a commit is waiting for a checkpoint. */
   get full(): boolean {
     return this.#waiting.length > 0;
   }
 
-  /** The current file if `bytes` fit into it, without waiting. */
+  /** Returns the current file if it has space for `bytes`. */
   current(bytes: number): WalFile | undefined {
     const file = this.#current;
     return file !== undefined && file.end + bytes <= file.capacity ? file : undefined;
   }
 
-  /** Seals the current file and returns the next, which has room for `bytes`. @throws DiskError, NO_SPACE among them */
+  /**
+   * Seals the current file and returns a new one with space for `bytes`.
+   * @throws DiskError, including `NO_SPACE`
+   */
   async advance(bytes: number): Promise<WalFile> {
     const needed = Math.max(alignUp(bytes), this.#settings.walFileBytes);
     if (this.#current !== undefined) {
@@ -120,7 +126,7 @@ export class WalFiles {
     return file;
   }
 
-  /** To be called after each write: gets the next file ready while there is time. */
+  /** Call after each write. Prepares the next file once the current one is half full. */
   wrote(file: WalFile, bytes: number, sequence: number): void {
     file.end += bytes;
     file.lastSequence = sequence;
@@ -131,7 +137,7 @@ export class WalFiles {
     ) {
       const next = this.#prepare(this.#settings.walFileBytes);
       this.#next = next;
-      // A failure is met again, and reported, by the commit that needs the file.
+      // The commit that needs the file will retry and report the error.
       next.catch(() => {
         if (this.#next === next) this.#next = undefined;
       });
@@ -146,7 +152,7 @@ export class WalFiles {
     }
   }
 
-  /** Frames below `sequence` are not needed any more. */
+  /** Frees the sealed files whose frames are all below `sequence`. */
   release(sequence: number): void {
     const kept: WalFile[] = [];
     for (const file of this.#sealed) {
@@ -164,13 +170,13 @@ export class WalFiles {
     }
   }
 
-  /** Makes everything written to the current and the sealed files durable (where commits do not). */
+  /** Fsyncs the current and sealed files, for durability modes in which commits do not. */
   async sync(): Promise<void> {
     const files = this.#current === undefined ? this.#sealed : [...this.#sealed, this.#current];
     await Promise.all(files.map((file) => file.file.sync()));
   }
 
-  /** Closes all files and removes free ones beyond what may be kept. */
+  /** Closes all files and deletes free files in excess of `walKeptBytes`. */
   async close(): Promise<void> {
     await this.#next?.then(
       (file) => this.#free.push(file),
@@ -198,8 +204,8 @@ export class WalFiles {
   }
 
   /**
-   * The store's folder is made at its first use, by whoever comes first: a commit, or the checkpoint that says that an empty partition is gone.
-   * Also makes durable what an earlier process has left in it: this run relies on that, the checkpoint above all.
+   * Creates the WAL directory on first use, by a commit or a checkpoint. This also syncs the directory
+   * entries left by the previous process, above all the checkpoint.
    */
   makeFolder(): Promise<void> {
     this.#folderMade ??= makeDurableDirectory(this.#disk, this.#folder).catch((error: unknown) => {

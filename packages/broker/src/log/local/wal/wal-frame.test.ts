@@ -1,4 +1,3 @@
-// Frames: what is written is read, and nothing else is taken for a frame.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 

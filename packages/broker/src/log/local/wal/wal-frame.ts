@@ -1,33 +1,34 @@
-// One frame of the write-ahead log: what one group commit makes durable, of all its partitions.
+// The WAL frame format. A frame holds one group commit, for all of its partitions.
 //
 //    0  uint32   magic "MWF1"
 //    4  uint32   CRC-32C of the header from byte 8 to its end
-//    8  uint32   header length: all of this table, sections included
-//   12  uint32   body length: the batches' bytes, which follow the header without a gap
-//   16  uint64   sequence: grows by one with each frame, over all files
-//   24  uint64   durable sequence: every frame up to this one was durable when this one was written
-//   32  uint32   epoch of the file: given anew each time a file is reused, so that what it held before is not taken for new
+//    8  uint32   header length, including the sections
+//   12  uint32   body length: the batch bytes, which directly follow the header
+//   16  uint64   sequence: increases by one per frame, across all files
+//   24  uint64   durable sequence: all frames up to it were durable when this frame was written
+//   32  uint32   file epoch: changes when a file is reused, so that stale frames are recognized
 //   36  uint32   number of sections
 //   40  uint64   reserved, 0
 //   48  sections, each:
-//         uint8    kind: 1 batches, 2 start offset, 3 batches in a segment
-//         uint8    1: the partition is defined here (its first mention in this file)
-//         uint16   length of the topic's name, 0 when not defined here
-//         uint32   the partition's number: compact, of this process run
-//         defined: int32 partition, 16 bytes topic id, the topic's name (UTF-8)
-//         kind 1:  uint32 number of batches, then of each
+//         uint8    kind: 1 batches, 2 start offset, 3 batches written directly to a segment
+//         uint8    1 if the partition is defined here (its first mention in this file)
+//         uint16   length of the topic name, or 0 if not defined here
+//         uint32   the partition's WAL number, valid for one run of the process
+//         defined: int32 partition, 16 bytes topic ID, topic name (UTF-8)
+//         kind 1:  uint32 number of batches, then for each:
 //                    uint64 base offset, int32 last offset delta, uint32 length, int32 leader epoch,
 //                    uint32 CRC of the batch,
-//                    uint8 flags (1: begins a new segment), 3 bytes 0
+//                    uint8 flags (1: starts a new segment), 3 zero bytes
 //         kind 2:  uint64 log start offset
-//         kind 3:  uint64 base offset of the segment, uint64 position in it, then as kind 1; the bytes are there and not in the body
-//   then  body, then zeros up to the next multiple of 4,096
+//         kind 3:  uint64 segment base offset, uint64 position, then as kind 1, but with no bytes in the body
+//   then  the body, then zeros up to the next multiple of 4,096
 //
-// The header's CRC covers the table; a batch's own CRC (held against the table) covers its bytes from the attributes on; and the 21 bytes before
-// those are held against the table field by field. So each byte is protected, and checksummed once, by whoever received it.
+// The header's CRC covers the section table. Each batch's own CRC, which must match the table, covers its
+// bytes from the attributes on. The 21 bytes before the attributes are compared with the table field by
+// field. Every byte is therefore protected without a second checksum pass.
 //
-// All numbers are big-endian. Frames begin at multiples of 4,096 so that writing one never touches a disk sector of another, and so
-// that a scan can look for the next one behind a damaged one.
+// All numbers are big-endian. Frames start at multiples of 4,096, so writing a frame never touches another
+// frame's disk sector, and a scan can resynchronize after a corrupt frame.
 import assert from 'node:assert/strict';
 
 import { crc32c } from '@moldau/protocol/crc32c.ts';
@@ -43,7 +44,7 @@ const DEFINITION_FIXED_BYTES = 20;
 const BATCH_ENTRY_BYTES = 28;
 const TWO_TO_32 = 2 ** 32;
 
-/** Longest header a scan believes in: a frame of a million small batches needs 28 MB. */
+/** The largest header that a scan accepts. A frame with a million small batches needs 28 MB. */
 export const MAX_HEADER_BYTES = 64 * 1024 * 1024;
 
 const KIND_BATCHES = 1;
@@ -52,11 +53,10 @@ const KIND_SEGMENT = 3;
 const FLAG_DEFINED = 1;
 const FLAG_BEGINS_SEGMENT = 1;
 
-/** A partition as the write-ahead log knows it. */
 export interface WalPartition {
   readonly id: PartitionId;
   readonly walNumber: number;
-  /** The epoch of the file that has this partition's definition; changed by the writer. */
+  /** The epoch of the WAL file that holds this partition's definition. Updated by FrameWriter. */
   definedInEpoch: number;
 }
 
@@ -94,7 +94,7 @@ export function alignUp(bytes: number): number {
   return Math.ceil(bytes / WAL_ALIGNMENT) * WAL_ALIGNMENT;
 }
 
-/** At most so many header bytes for a section that mentions `id` with `batches` batches. */
+/** Returns an upper bound on the header size of a section with this many batches. */
 export function sectionBytesBound(id: PartitionId, batches: number): number {
   return (
     SECTION_FIXED_BYTES + DEFINITION_FIXED_BYTES + id.topic.length * 3 + 20 + batches * BATCH_ENTRY_BYTES
@@ -104,7 +104,8 @@ export function sectionBytesBound(id: PartitionId, batches: number): number {
 const ZEROS = new Uint8Array(WAL_ALIGNMENT);
 
 /**
- * Builds frames one at a time. The header's buffer is used again for the next frame: a frame must have been written before the next `begin`.
+ * Builds one frame at a time. The header buffer is reused, so a frame must be written before the next
+ * `begin`.
  */
 export class FrameWriter {
   #header = Buffer.allocUnsafeSlow(16 * 1024);
@@ -135,13 +136,13 @@ export class FrameWriter {
     this.#at = putUint64(this.#header, this.#at, offset);
   }
 
-  /** Begins a section of batches; `batch` for each of them follows. */
+  /** Starts a section of batches. Call `batch` for each. */
   batches(partition: WalPartition): void {
     this.#section(KIND_BATCHES, partition);
     this.#beginBatches();
   }
 
-  /** Begins a section of batches that lie in a segment; `batchInSegment` for each of them follows. */
+  /** Starts a section of directly written batches. Call `batchInSegment` for each. */
   segmentBatches(partition: WalPartition, segmentBase: number, position: number): void {
     this.#section(KIND_SEGMENT, partition);
     this.#room(16);
@@ -169,7 +170,7 @@ export class FrameWriter {
     header.writeUInt32BE(this.#count, this.#countAt);
   }
 
-  /** The finished frame, padded: what to write, and how long it is. */
+  /** Returns the padded frame. */
   finish(): { readonly buffers: readonly Uint8Array[]; readonly byteLength: number } {
     const header = this.#header;
     header.writeUInt32BE(this.#at, 8);
@@ -226,7 +227,7 @@ export class FrameWriter {
   }
 }
 
-/** What the first 48 bytes say, before the rest of the header has been read: undefined when no frame can begin here. */
+/** Parses the fixed 48-byte prefix of a header. Returns undefined if no frame can start here. */
 export function peekFrame(
   bytes: Uint8Array,
 ): { headerBytes: number; bodyBytes: number; sequence: number; epoch: number } | undefined {
@@ -246,7 +247,7 @@ export function peekFrame(
   };
 }
 
-/** Reads a header that lies whole in `bytes`; undefined when it is not one, damaged, or not as this code writes it. */
+/** Decodes a complete header. Returns undefined if it is corrupt or malformed. */
 export function decodeFrameHeader(bytes: Uint8Array): FrameHeader | undefined {
   const peeked = peekFrame(bytes);
   if (peeked === undefined || peeked.headerBytes > bytes.length) {
@@ -285,7 +286,7 @@ class SectionReader {
     this.#view = view;
   }
 
-  /** Reads one section; false when it does not fit or means nothing. */
+  /** Reads one section. Returns false if it is truncated or invalid. */
   section(): boolean {
     const view = this.#view;
     if (!this.#has(SECTION_FIXED_BYTES)) return false;

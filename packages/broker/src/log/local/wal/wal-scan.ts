@@ -1,13 +1,12 @@
-// Reads the write-ahead log after a start: every frame that a checkpoint does not cover, in order, over all files.
+// Scans the WAL at startup and yields, in order, every frame that the checkpoint does not cover.
 //
-//      frames                  known durable
-//   ...[k-2][k-1][k ]             each frame says: all up to here was durable when I was written
-//                   \ invalid
-//                      no later frame says that k+1 was durable: a torn tail, cut
-//                      one does:                                 corruption, stop
+// Each frame records which earlier frames were durable when it was written. If a frame is invalid and no
+// later frame confirms it as durable, it is a torn write and is ignored. Otherwise it is corruption, and
+// recovery fails.
 //
-// Must stay true: a frame is handed on only once each byte of it has been checked; after corruption nothing is changed on the
-// disk but a copy of the damaged file in `quarantine/`.
+// Invariants:
+// - A frame is passed on only after all of its bytes are verified.
+// - When corruption is found, the only change on disk is a copy of the file in `quarantine/`.
 import type { Disk, DiskFile } from '@moldau/runtime';
 
 import { LogError, type PartitionId } from '../../partition-log.ts';
@@ -27,53 +26,56 @@ import { quarantine } from './quarantine.ts';
 
 export type SegmentSection = Extract<FrameSection, { kind: 'segment' }>;
 
-/** What a scan hands on: one valid frame. */
+/** A verified frame. */
 export interface ScannedFrame {
   readonly header: FrameHeader;
-  /** The batches' bytes, one behind the other; not used again by the scan. */
+  /** The concatenated batches. The scan does not reuse this buffer. */
   readonly body: Uint8Array;
-  /** What the frame's partition numbers mean. */
+  /** Maps the frame's WAL numbers to partitions. */
   readonly partitions: ReadonlyMap<number, PartitionId>;
 }
 
 export interface WalScanOptions {
   readonly disk: Disk;
-  /** The store's folder: damaged files are copied into `quarantine/` within. */
+  /** The store's directory, which contains `quarantine/`. */
   readonly storeFolder: string;
   readonly walFolder: string;
   /** The first sequence that is still needed. */
   readonly fromSequence: number;
-  /** Files of an older epoch hold nothing that counts. */
+  /** Files with an older epoch are obsolete. */
   readonly fromEpoch: number;
-  /** Whether a segment holds what a section of a frame says; tells where it does not. */
+  /** Verifies a direct write against its segment. Returns a description of the problem, or undefined. */
   readonly checkSegment: (
     section: SegmentSection,
     id: PartitionId | undefined,
   ) => Promise<string | undefined>;
-  /** It does not, though a later frame says that it did: whoever takes the frame knows that this section is lost. */
+  /**
+   * Called before `onFrame` if a direct write failed verification although a later frame confirms it as
+   * durable.
+   */
   readonly segmentLost: (section: SegmentSection, reason: string) => void;
   readonly onFrame: (frame: ScannedFrame) => Promise<void>;
 }
 
 export interface WalScanResult {
-  /** What the next frame gets. */
+  /** The sequence number for the next frame. */
   readonly nextSequence: number;
   readonly nextEpoch: number;
   readonly nextFileNumber: number;
-  /** All files there are; whoever scanned may use them again once what was found is safe elsewhere. */
+  /** All WAL files. The caller may reuse them once the recovered data is durable elsewhere. */
   readonly files: WalFile[];
-  /** True when something invalid was cut off the end. */
+  /** True if the WAL ended with a torn write. */
   readonly torn: boolean;
 }
 
 const RESYNC_BLOCK_BYTES = 1024 * 1024;
-/** Read with the first page of a frame, so that most frames take one read. */
+/** The size of the first read of a frame. Most headers fit in it. */
 const FIRST_READ_BYTES = 64 * 1024;
 
 interface ScannedFile extends WalFile {
-  /** The header at position 0, when there is a valid one. */
+  /** The header at position 0, if it is valid. */
   first: FrameHeader | undefined;
-  /** Position 0 is as `allocate` left it. */
+  /** True if the first page is all zeros, as after allocation. */
   blank: boolean;
 }
 
@@ -85,7 +87,7 @@ export async function scanWal(options: WalScanOptions): Promise<WalScanResult> {
   for (const file of files) {
     nextEpoch = Math.max(nextEpoch, (file.first?.epoch ?? 0) + 1);
   }
-  // A frame that was cut may still lie around: its sequence is left behind.
+  // Skip the sequence number of a torn frame, because the frame may still be on disk.
   return { nextSequence: torn ? scan.expected + 1 : scan.expected, nextEpoch, nextFileNumber, files, torn };
 }
 
@@ -104,7 +106,7 @@ async function openFiles(options: WalScanOptions): Promise<{ files: ScannedFile[
     const file = await disk.open(path, { mode: 'write' });
     const capacity = await file.size();
     if (capacity < WAL_ALIGNMENT) {
-      // Its allocation never finished.
+      // The file's allocation was interrupted.
       await file.close();
       await disk.remove(path);
       continue;
@@ -144,11 +146,11 @@ async function readHeader(
 }
 
 class WalScan {
-  /** The sequence that comes next. */
+  /** The next expected sequence number. */
   expected: number;
   readonly #options: WalScanOptions;
   readonly #files: readonly ScannedFile[];
-  /** What is known of why the frame that should come next does not. */
+  /** Where and why the next expected frame is invalid, if known. */
   #breakage: { readonly path: string; readonly position: number; readonly reason: string } | undefined;
 
   constructor(options: WalScanOptions, files: readonly ScannedFile[]) {
@@ -157,7 +159,7 @@ class WalScan {
     this.expected = options.fromSequence;
   }
 
-  /** Returns whether a torn tail was cut. */
+  /** Returns true if the WAL ended with a torn write. */
   async run(): Promise<boolean> {
     const live = this.#files
       .filter((file) => file.first !== undefined && file.first.epoch >= this.#options.fromEpoch)
@@ -175,7 +177,7 @@ class WalScan {
     return this.#breakage !== undefined;
   }
 
-  /** Hands on the frames of one file; returns where the first begins that is not valid. */
+  /** Passes on the frames of one file. Returns the position of the first invalid frame. */
   async #scanFile(file: ScannedFile): Promise<number> {
     const partitions = new Map<number, PartitionId>();
     let position = 0;
@@ -227,7 +229,7 @@ class WalScan {
     return undefined;
   }
 
-  /** Frames behind the break may say that what is broken was durable. */
+  /** Throws if a later frame confirms that the invalid frame was durable. */
   async #refuseIfLaterFramesCountOnIt(brokenIn: ScannedFile | undefined, brokenAt: number): Promise<void> {
     const witness = await this.#findLaterFrame(brokenIn, brokenAt);
     if (witness === undefined) return;
@@ -245,7 +247,7 @@ class WalScan {
     );
   }
 
-  /** A frame which says that the one expected next, broken at `brokenAt`, was durable. */
+  /** Finds a frame that confirms the next expected frame as durable. */
   async #findLaterFrame(
     brokenIn: ScannedFile | undefined,
     brokenAt: number,

@@ -1,50 +1,57 @@
-// How the leader of a classic group divides its topics' partitions among the members. The results equal those of Java's assignors of the same
-// names, so that a group keeps its assignment when its leader changes from a Java client to this one.
+// The interface of classic-protocol partition assignors. The built-in ones produce the same results as their
+// Java namesakes, so an assignment survives a leader change between Java and this client.
 //
-// Must stay true: every partition of a topic that somebody subscribed to is given to exactly one member that subscribed to it (a cooperative
-// assignor may hold one back until its present owner has given it up); the result depends on nothing but the arguments.
+// Invariants:
+// - Every partition of a subscribed topic goes to exactly one of its subscribers. A cooperative assignor may
+//   withhold a partition until its current owner has revoked it.
+// - The result depends only on the arguments.
 
 import type { TopicPartition } from '../../../record.ts';
 
-/** A member as its JoinGroup described it. */
+/** A member's subscription, from its JoinGroup request. */
 export interface MemberSubscription {
   readonly memberId: string;
   readonly groupInstanceId: string | null;
   readonly topics: readonly string[];
-  /** What it holds while it joins (cooperative members only). */
+  /** The partitions that the member owns while joining (cooperative members only). */
   readonly owned: readonly TopicPartition[];
-  /** In which it got `owned`; -1: it did not say. */
+  /** The generation in which `owned` was assigned, or -1 if unknown. */
   readonly generation: number;
   readonly userData: Uint8Array | null;
-  /** null or empty: not known. */
+  /** The member's rack. Null or empty if unknown. */
   readonly rack: string | null;
 }
 
-/** The topics that exist, each with the racks that hold a replica of partition 0, 1, … */
+/** For each existing topic, the replica racks of each partition. */
 export type GroupTopics = ReadonlyMap<string, readonly (readonly string[])[]>;
 
-/** By member id; every member has an entry. */
+/** Partitions by member id. Every member has an entry. */
 export type GroupAssignment = Map<string, TopicPartition[]>;
 
 export interface Assignor {
-  /** As in JoinGroup. */
+  /** The protocol name in JoinGroup. */
   readonly name: string;
-  /** Members may keep what they own while they join: what must move is given up first and handed out in a second rebalance (KIP-429). */
+  /**
+   * Whether members keep their partitions while joining. Moved partitions are revoked first and assigned in a
+   * second rebalance (KIP-429).
+   */
   readonly cooperative: boolean;
-  /** Leaders of other libraries give partitions also to members that did not subscribe to their topic. */
+  /**
+   * Whether leaders from other libraries may assign partitions of topics that a member did not subscribe to.
+   */
   readonly ignoresSubscriptions?: boolean;
-  /** What a member of this generation adds to its subscription. */
+  /** Returns the user data for the member's subscription. */
   userData(generation: number): Uint8Array | null;
   assign(topics: GroupTopics, members: readonly MemberSubscription[]): GroupAssignment;
 }
 
-/** One that takes its time: an application's own may ask others before it answers. */
+/** An asynchronous assignor, used for custom assignors. */
 export interface SlowAssignor extends Omit<Assignor, 'assign'> {
   /** @throws KafkaError */
   decide(topics: GroupTopics, members: readonly MemberSubscription[]): Promise<GroupAssignment>;
 }
 
-/** Java's order of members: static ones first, by instance id, then the others by member id. */
+/** The Java client's member order: static members by instance id, then dynamic members by member id. */
 export function byInstanceThenMember(a: MemberSubscription, b: MemberSubscription): number {
   if (a.groupInstanceId !== null && b.groupInstanceId !== null) {
     return compareStrings(a.groupInstanceId, b.groupInstanceId);
@@ -54,10 +61,13 @@ export function byInstanceThenMember(a: MemberSubscription, b: MemberSubscriptio
   return compareStrings(a.memberId, b.memberId);
 }
 
-/** By UTF-16 code units, as Java compares. */
+/** Compares UTF-16 code units, as Java does. */
 export const compareStrings = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
 
-/** Whether placing partitions by rack can gain anything: racks in common, and not every partition on all of them. */
+/**
+ * Whether rack-aware assignment can help: members and replicas share a rack, and not every partition is on
+ * every rack.
+ */
 export function racksMatter(
   memberRacks: ReadonlySet<string>,
   partitions: readonly (readonly string[])[],
@@ -67,6 +77,6 @@ export function racksMatter(
   return partitions.some((racks) => new Set(racks).size !== all.size);
 }
 
-/** The member's rack when it told one. */
+/** Returns the member's rack, or undefined if it has none. */
 export const rackOf = (member: MemberSubscription): string | undefined =>
   member.rack === null || member.rack === '' ? undefined : member.rack;

@@ -1,4 +1,4 @@
-// What must be true of every assignment, whoever the members are.
+// Property tests that hold for every assignment.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -43,7 +43,7 @@ const membersArbitrary = fc.uniqueArray(idArbitrary, { minLength: 1, maxLength: 
   ),
 );
 
-/** Each partition at most once, to a member that subscribed to its topic. */
+/** Asserts that each partition has at most one owner, which subscribes to its topic. */
 function checkAllowed(
   topics: GroupTopics,
   members: readonly MemberSubscription[],
@@ -62,7 +62,7 @@ function checkAllowed(
   return owners;
 }
 
-/** As cooperative members do: keep what stays, give up the rest, join again, until nothing moves. */
+/** Simulates cooperative rebalances until no member has to revoke a partition. */
 function settle(topics: GroupTopics, members: readonly MemberSubscription[]): GroupAssignment {
   let joining = members;
   for (let round = 1; ; round++) {

@@ -1,4 +1,4 @@
-// The assignors that there are, by name.
+// The built-in assignors, by name.
 
 import { clientError } from '../../../errors/kafka-error.ts';
 import type { Assignor, SlowAssignor } from './assignor.ts';
@@ -11,14 +11,18 @@ const ASSIGNORS = {
   'cooperative-sticky': cooperativeStickyAssignor,
   range: rangeAssignor,
   roundrobin: roundRobinAssignor,
-  // kafkajs's only assignor deals partitions in turn as well, under a name of its own, by which its members and ours can share a group.
-  // As leaders, kafkajs's members deal their own topics to everybody, also to those that subscribed to others.
+  // KafkaJS's round-robin assignor has its own name, which lets its members share a group with this client. A
+  // KafkaJS leader assigns its own topics to all members, regardless of their subscriptions.
   RoundRobinAssigner: { ...roundRobinAssignor, name: 'RoundRobinAssigner', ignoresSubscriptions: true },
 } as const;
 
 export type AssignorName = keyof typeof ASSIGNORS;
 
-/** One of these by its name, or the application's own. @throws KafkaError INVALID_ARGUMENT */
+/**
+ * Resolves a built-in assignor name or wraps a custom assignor.
+ *
+ * @throws KafkaError INVALID_ARGUMENT if it is neither
+ */
 export function assignorOf(chosen: AssignorName): Assignor;
 export function assignorOf(chosen: AssignorName | OwnAssignor): Assignor | SlowAssignor;
 export function assignorOf(chosen: AssignorName | OwnAssignor): Assignor | SlowAssignor {

@@ -1,8 +1,9 @@
-// `cooperative-sticky`: as even as possible, moving as little as possible, and in two steps (KIP-429): what moves from one member to another is
-// first given to nobody. Its owner gives it up, joins again, and that second rebalance hands it out.
+// The `cooperative-sticky` assignor (KIP-429). It balances partitions while moving as few as possible. A
+// partition that changes owner stays unassigned until its old owner has revoked it, and is assigned in a
+// second rebalance.
 //
-// What members own and since which generation stands in their subscriptions; before KIP-792 (version 2) the generation was an int32 in the
-// user data, which is still written for leaders that know no better.
+// Subscriptions carry the owned partitions and their generation. Before KIP-792 the generation was an int32
+// in the user data, which is still written for older leaders.
 
 import type { TopicPartition } from '../../../record.ts';
 import { PartitionSet, partitionKey } from '../partition-set.ts';
@@ -41,7 +42,7 @@ function sameTopics(members: readonly MemberSubscription[]): boolean {
   });
 }
 
-/** What somebody gets who did not have it, and somebody had who does not keep it. */
+/** Returns the partitions that move from one member to another. */
 function moved(members: readonly MemberSubscription[], assignment: GroupAssignment): PartitionSet {
   const revoked = new PartitionSet();
   const added = new PartitionSet();
@@ -62,7 +63,9 @@ function without(assignment: GroupAssignment, moving: PartitionSet): GroupAssign
   return new Map([...assignment].map(([memberId, partitions]) => [memberId, partitions.filter(keep)]));
 }
 
-/** The generation from the user data where the subscription has none, and every owned partition once. */
+/**
+ * Deduplicates owned partitions, and takes the generation from the user data if the subscription has none.
+ */
 function withGeneration(member: MemberSubscription): MemberSubscription {
   const seen = new Map(member.owned.map((partition) => [partitionKey(partition), partition]));
   return {
@@ -78,7 +81,7 @@ function generationBytes(generation: number): Uint8Array {
   return bytes;
 }
 
-/** -1 when there is none. Another client's user data may be anything. */
+/** Returns -1 if the user data holds no generation. It may come from another client and be arbitrary. */
 function generationFrom(userData: Uint8Array | null): number {
   if (userData === null || userData.length < 4) return -1;
   return Math.max(-1, new DataView(userData.buffer, userData.byteOffset, userData.length).getInt32(0));

@@ -1,5 +1,5 @@
-// The assignors decide as Java's do, on the golden cases that test/client/group/java/JavaAssignments.java printed. Where members subscribed to
-// different topics, cooperative-sticky need only be as even as Java's.
+// Compares the assignors with Java's, using golden cases from test/client/group/java/JavaAssignments.java.
+// With differing subscriptions, cooperative-sticky only has to be as balanced as Java's.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -11,9 +11,9 @@ import type { TopicPartition } from '../../../record.ts';
 
 interface GoldenCase {
   readonly assignor: 'range' | 'roundrobin' | 'cooperative-sticky';
-  /** By topic: for each partition the numbers of its racks. */
+  /** For each topic, the rack numbers of each partition. */
   readonly topics: Readonly<Record<string, string>>;
-  /** id, static, rack, topics, owned, generation, what Java gave it. */
+  /** Member id, static flag, rack, topics, owned partitions, generation and Java's assignment. */
   readonly members: readonly (readonly [string, 0 | 1, string | null, string, string, number, string])[];
 }
 

@@ -1,11 +1,11 @@
-// The order in which Java's HashMap goes through its keys. Java's sticky assignor decides by it which of several equal members keeps one
-// partition more; to decide the same, the order must be the same.
+// Reproduces the iteration order of Java's HashMap. Java's sticky assignor uses it to break ties between
+// members, so matching its result requires the same order.
 //
-//   bucket of a key = (h ^ h >>> 16) mod capacity,   h = 31-polynomial of its UTF-16 units;   capacity 16, doubled at 3/4 full
+//   bucket = (h ^ h >>> 16) mod capacity,   h = String.hashCode();   capacity starts at 16, load factor 0.75
 //
-// Within a bucket: by insertion. (From 8 colliding keys on Java may differ: not worth a tree.)
+// Keys within a bucket keep insertion order. Java's tree buckets (8 or more collisions) are not modelled.
 
-/** `keys`, which are all different, in that order. */
+/** Returns distinct `keys` in HashMap iteration order. */
 export function javaHashOrder(keys: readonly string[]): string[] {
   let capacity = 16;
   while (keys.length > capacity * 0.75) capacity *= 2;

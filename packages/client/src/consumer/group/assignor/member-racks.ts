@@ -1,16 +1,16 @@
-// Which members are near which partitions, for the sticky assignor. Where racks can gain nothing (nobody told one, or every partition is on all
-// of them) everybody is near everything.
+// Rack information for the sticky assignor. Racks are ignored if no member has one or every partition is on
+// every rack.
 
 import type { TopicPartition } from '../../../record.ts';
 import { partitionKey } from '../partition-set.ts';
 import { racksMatter, rackOf, type GroupTopics, type MemberSubscription } from './assignor.ts';
 
 export class MemberRacks {
-  /** Racks are to be looked at. */
+  /** Whether the assignment is rack-aware. */
   readonly matter: boolean;
   readonly #members = new Map<string, string>();
   readonly #partitions = new Map<string, ReadonlySet<string>>();
-  /** How many members are near a partition. */
+  /** For each partition, the number of members in one of its replica racks. */
   readonly #near = new Map<string, number>();
 
   constructor(topics: GroupTopics, members: readonly MemberSubscription[]) {
@@ -35,21 +35,21 @@ export class MemberRacks {
     }
   }
 
-  /** The member told its rack, and the partition has no replica there. */
+  /** Whether the member has a rack in which the partition has no replica. */
   far(memberId: string, partition: TopicPartition): boolean {
     if (!this.matter) return false;
     const rack = this.#members.get(memberId);
     return rack !== undefined && this.#partitions.get(partitionKey(partition))?.has(rack) !== true;
   }
 
-  /** The member told its rack, and the partition has a replica there. */
+  /** Whether the partition has a replica in the member's rack. */
   near(memberId: string, partition: TopicPartition): boolean {
     if (!this.matter) return false;
     const rack = this.#members.get(memberId);
     return rack !== undefined && this.#partitions.get(partitionKey(partition))?.has(rack) === true;
   }
 
-  /** Those that the fewest members are near first: they are the hardest to place. */
+  /** Sorts partitions by their number of rack-local members, fewest first. */
   hardestFirst(partitions: readonly TopicPartition[]): TopicPartition[] {
     if (this.#near.size === 0) return [...partitions];
     const near = (partition: TopicPartition): number => this.#near.get(partitionKey(partition)) ?? 0;

@@ -1,12 +1,13 @@
-// The sticky assignment when members subscribed to different topics.
+// Sticky assignment for members with different subscriptions.
 //
-//   1. each keeps what it owned of topics that it still subscribes to (and is not far from)
-//   2. the others, those that the fewest members can take first, to the member with the fewest partitions, a near one if there is one
-//   3. while some partition's owner has two or more than another member that can take it: it moves there; first among the partitions
-//      that nobody owned, then among all
+//   1. Members keep the partitions of topics that they still subscribe to, unless the rack does not match.
+//   2. Remaining partitions, most constrained first, go to the least loaded subscriber, preferably
+//      rack-local.
+//   3. A partition moves while its owner has at least two more than another subscriber. Previously unowned
+//      partitions are tried first.
 //
-// Each move of step 3 makes the sum of the squares of the sizes smaller, so it ends. At its end no single move makes the sizes more even,
-// which is what Java's assignor calls balanced. Java's may arrive at another such assignment.
+// Step 3 terminates because each move lowers the sum of squared loads. The result is balanced by the Java
+// assignor's definition, but may differ from Java's result.
 
 import type { TopicPartition } from '../../../record.ts';
 import { PartitionSet, byTopicAndPartition, partitionKey } from '../partition-set.ts';
@@ -26,7 +27,7 @@ class MixedSticky {
   readonly #topics: GroupTopics;
   readonly #racks: MemberRacks;
   readonly #previous: PreviousOwners;
-  /** Who may have a topic's partitions, by member id in order. */
+  /** The sorted member ids that subscribe to each topic. */
   readonly #takers = new Map<string, string[]>();
   readonly #sizes = new Map<string, number>();
   readonly #owners = new Map<string, string>();

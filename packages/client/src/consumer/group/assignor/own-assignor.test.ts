@@ -1,4 +1,4 @@
-// What an assignor of the application's own is asked, and what is refused of its answers.
+// Tests the arguments of a custom assignor and the validation of its result.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,35 +1,40 @@
-// An assignor that the application brings (Java: a class in `partition.assignment.strategy`), as the machinery of the group wants it.
+// Adapts an application's assignor (Java: `partition.assignment.strategy`) to the internal interface.
 //
-// Must stay true: whatever it returns, no partition is given to two members, or to one that did not subscribe to its topic: it is refused instead, and what
-// is wrong is said.
+// Invariants: a result that assigns a partition twice, or to a member that does not subscribe to its topic,
+// is rejected with a descriptive error.
 
 import { clientError, type KafkaError } from '../../../errors/kafka-error.ts';
 import type { TopicPartition } from '../../../record.ts';
 import type { GroupAssignment, GroupTopics, MemberSubscription, SlowAssignor } from './assignor.ts';
 
-/** A member of the group, as an assignor of one's own sees it. */
+/** A group member, as passed to a custom assignor. */
 export interface SubscribedMember {
   readonly memberId: string;
-  /** Of static members. */
+  /** The instance id of a static member, otherwise null. */
   readonly groupInstanceId: string | null;
   readonly topics: readonly string[];
-  /** What that member's `userData` was. */
+  /** The `userData` of that member's assignor. */
   readonly userData: Uint8Array | null;
   readonly rack: string | null;
 }
 
-/** How the leader of a classic group divides partitions among its members. All members of the group need one of the same name. */
+/**
+ * A custom partition assignor for the classic protocol. All members of the group must have an assignor with
+ * the same name.
+ */
 export interface OwnAssignor {
-  /** Told to the brokers and the other members, whatever they are written in. */
+  /** The protocol name sent in JoinGroup. Members written in other languages must use the same one. */
   readonly name: string;
-  /** What this member tells the leader of itself: a weight, a zone. */
+  /** Data that this member sends to the group leader, such as a weight or a zone. */
   readonly userData?: Uint8Array;
   /**
-   * Called on the member that leads the group, in every rebalance. Partitions that are given to nobody are read by nobody.
-   * It may ask others before it answers: the group waits, for its rebalance time-out at most.
-   * @param topics how many partitions each has; those that do not exist are left out
-   * @returns the partitions of members, by member id
-   * @throws anything: the consumer that leads ends with it, and the next member is asked
+   * Computes the assignment. Called on the group leader in every rebalance. It may be asynchronous but must
+   * finish within the rebalance timeout. Unassigned partitions are not consumed.
+   *
+   * If it throws, the leader's consumer fails and another member becomes the leader.
+   *
+   * @param topics the partition count of each subscribed topic that exists
+   * @returns the partitions by member id
    */
   assign(
     topics: ReadonlyMap<string, number>,
@@ -49,7 +54,7 @@ export function assignorFrom(own: OwnAssignor): SlowAssignor {
   };
 }
 
-/** @throws KafkaError INVALID_ARGUMENT */
+/** @throws KafkaError INVALID_ARGUMENT if the assignor throws or returns an invalid assignment */
 async function assignBy(
   own: OwnAssignor,
   topics: GroupTopics,

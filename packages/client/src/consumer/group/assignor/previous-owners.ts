@@ -1,14 +1,14 @@
-// Who held which partition before this rebalance, as the members themselves say: the ground that a sticky assignment stands on.
+// Determines each partition's previous owner from the members' subscriptions.
 //
-// Two members may claim one partition: one of them was out of the group for a while. The one of the later generation is right; when both say
-// the same generation nobody is believed, and the partition is given out as a contested one, which has to be given up by whoever has it first.
+// If two members claim a partition, the higher generation wins. With equal generations the partition is
+// contested, and both must revoke it before it is assigned.
 
 import type { TopicPartition } from '../../../record.ts';
 import { PartitionSet, partitionKey } from '../partition-set.ts';
 import type { GroupTopics, MemberSubscription } from './assignor.ts';
 
 export interface PreviousOwners {
-  /** By member id, in the order of `members`; only partitions that exist. */
+  /** Existing partitions by member id, in the order of `members`. */
   readonly owned: ReadonlyMap<string, TopicPartition[]>;
   readonly contested: PartitionSet;
 }

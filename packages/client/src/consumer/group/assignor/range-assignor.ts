@@ -1,9 +1,10 @@
-// `range`: each topic by itself is cut into consecutive ranges, one a member that subscribed to it, the first members getting one more when it
-// does not divide evenly. So topics with the same number of partitions are cut alike: a member has the same partitions of each.
+// The `range` assignor. It splits each topic into consecutive ranges, one per subscriber. If the split is
+// uneven, the first members get one extra partition. Topics with equal partition counts are therefore
+// co-partitioned.
 //
-// With racks (KIP-881) a first pass gives partitions only to members in a rack that holds a replica, never more than a member's share; topics
-// that the same members read and that have the same number of partitions are then given partition by partition, all of them to one member, so
-// that they stay alike. What is left is cut as without racks.
+// With racks (KIP-881), a first pass assigns partitions to members in a replica's rack, up to each member's
+// quota. Co-partitioned topics are assigned together in this pass. The remaining partitions are assigned
+// without regard to racks.
 
 import {
   byInstanceThenMember,
@@ -48,19 +49,22 @@ function assignRanges(topics: GroupTopics, members: readonly MemberSubscription[
   return assignment;
 }
 
-/** One topic: who reads it, what each may still get, and what is given. */
+/** The assignment state of one topic. */
 class TopicShares {
   readonly topic: string;
   readonly readers: readonly MemberSubscription[];
   readonly racksMatter: boolean;
-  /** Readers, their racks and the number of partitions, as one string: topics with the same are given together. */
+  /**
+   * Encodes the subscribers, their racks and the partition count. Topics with equal keys are assigned
+   * together.
+   */
   readonly shape: string;
-  /** By partition; undefined: not given yet. */
+  /** The owner of each partition, or undefined while it is unassigned. */
   readonly owners: (string | undefined)[];
   readonly #racks: readonly ReadonlySet<string>[];
   readonly #given = new Map<string, number>();
   readonly #least: number;
-  /** How many readers get one more than `#least`. */
+  /** Number of subscribers that get one partition more than `#minQuota`. */
   #extra: number;
 
   constructor(topic: string, racks: readonly (readonly string[])[], readers: readonly MemberSubscription[]) {
@@ -113,7 +117,10 @@ function groupAlike(shares: readonly TopicShares[]): TopicShares[][] {
   return [...Map.groupBy(shares, (share) => share.shape).values()];
 }
 
-/** Partition i of all these topics goes to one reader that is near all of them and may still take one of each. */
+/**
+ * Assigns partition i of all these topics to one subscriber that is rack-local to all of them and has quota
+ * left.
+ */
 function giveTogether(shares: readonly TopicShares[]): void {
   const first = shares[0]!;
   if (first.readers.every((reader) => rackOf(reader) === undefined)) return;

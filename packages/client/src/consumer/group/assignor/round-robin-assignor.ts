@@ -1,4 +1,5 @@
-// `roundrobin`: all partitions in a row, by topic, dealt to the members in turn; a member that did not subscribe to the topic is passed over.
+// The `roundrobin` assignor. It assigns all partitions, sorted by topic, to the members in turn, skipping
+// members that do not subscribe to the topic.
 
 import assert from 'node:assert/strict';
 

@@ -1,12 +1,15 @@
-// The sticky assignment when all members subscribed to the same topics: sizes differ by one at most, and nothing moves that need not.
+// Sticky assignment for members with identical subscriptions. Loads differ by at most one, and partitions
+// move only when necessary.
 //
-//   quota: `least` = partitions / members rounded down for each, and one more for `extras` = the remainder of them
+// Every member gets `minQuota` = floor(partitions / members). The remainder gives some members one extra
+// partition.
 //
-//   1. each keeps what it owned, up to its quota          (more than its quota: the rest may be revoked)
-//   2. the others by rack, those below quota in turn      (only where racks matter)
-//   3. the others in turn to those below `least`, then one each to those that have exactly `least`
+//   1. Members keep their owned partitions up to their quota.
+//   2. If the assignment is rack-aware, unassigned partitions go round-robin to rack-local members below
+//      quota.
+//   3. The rest go round-robin to members below `minQuota`, then one each to members at `minQuota`.
 //
-// Step 1 goes through the members in the order of Java's HashMap (java-hash-order.ts), so that the same members keep the extra ones.
+// Step 1 visits members in the order of Java's HashMap, so that the same members keep the extra partitions.
 
 import assert from 'node:assert/strict';
 
@@ -23,7 +26,7 @@ import type { PreviousOwners } from './previous-owners.ts';
 
 export interface StickyAssignment {
   readonly assignment: GroupAssignment;
-  /** Given to one while another may still have it: a cooperative group holds it back for one more rebalance. */
+  /** Partitions that another member may still own. They stay unassigned until the next rebalance. */
   readonly moving: PartitionSet;
 }
 
@@ -41,16 +44,16 @@ class UniformSticky {
   readonly #racks: MemberRacks;
   readonly #assignment: GroupAssignment;
   readonly #moving = new PartitionSet();
-  /** Who had a partition that nobody keeps in step 1. */
+  /** The previous owners of the partitions that step 1 did not retain. */
   readonly #given = new Map<string, string>();
   readonly #kept = new PartitionSet();
   readonly #least: number;
   readonly #most: number;
-  /** How many more members may get `#most`; always 0 when `#most` is `#least`. */
+  /** How many more members may reach `#maxQuota`. Always 0 if the quotas are equal. */
   #extras: number;
-  /** Members with fewer than `#least`. */
+  /** Members with fewer than `#minQuota` partitions. */
   #below: string[] = [];
-  /** Members with exactly `#least` that may get one more. */
+  /** Members with exactly `#minQuota` partitions that may get one more. */
   #atLeast: string[] = [];
 
   constructor(topics: GroupTopics, members: readonly MemberSubscription[], previous: PreviousOwners) {
@@ -102,7 +105,7 @@ class UniformSticky {
     }
   }
 
-  /** One member more has `#most`. With the last one, all that have `#least` are complete. */
+  /** Uses up one extra slot. After the last one, members at `#minQuota` are full. */
   #takeExtra(): void {
     this.#extras--;
     if (this.#extras === 0) this.#atLeast = [];
@@ -118,7 +121,7 @@ class UniformSticky {
     return all.sort(byTopicAndPartition);
   }
 
-  /** Gives what has a near member below its quota; returns what has none. */
+  /** Assigns partitions to rack-local members below quota. Returns the remaining partitions. */
   #dealByRack(partitions: readonly TopicPartition[]): TopicPartition[] {
     const left: TopicPartition[] = [];
     let turn = 0;
@@ -176,7 +179,7 @@ class UniformSticky {
     }
   }
 
-  /** Returns how many the member has now. */
+  /** Assigns a partition. Returns the member's new partition count. */
   #give(partition: TopicPartition, memberId: string): number {
     const mine = this.#assignment.get(memberId)!;
     mine.push(partition);

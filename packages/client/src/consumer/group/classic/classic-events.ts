@@ -1,4 +1,4 @@
-// What happens to a member of a classic group, and what it wants done: the two sides of the state machine in classic-member.ts.
+// The inputs and effects of the ClassicMember state machine.
 
 import type { HeartbeatRequest } from '@moldau/protocol/generated/heartbeat.ts';
 import type { JoinGroupRequest, JoinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
@@ -9,11 +9,13 @@ import type { MembershipState } from '../../membership.ts';
 import type { GroupAssignment, GroupTopics } from '../assignor/assignor.ts';
 import type { OwnershipEffect } from '../ownership.ts';
 
-/** `attempt` and `sentAt` are those of the effect that is answered; answers of earlier attempts are ignored. */
+/**
+ * An input. `attempt` and `sentAt` come from the request's effect. Responses to earlier attempts are ignored.
+ */
 export type ClassicInput =
   | { readonly type: 'start'; readonly topics: readonly string[] }
   | { readonly type: 'subscribe'; readonly topics: readonly string[] }
-  /** Time has passed: `due` is reached. */
+  /** The `due` time has been reached. */
   | { readonly type: 'tick' }
   | {
       readonly type: 'joined';
@@ -33,27 +35,27 @@ export type ClassicInput =
       readonly sentAt: number;
       readonly errorCode: number;
     }
-  /** No answer came, or the topics are not to be had. */
+  /** A request or the topic lookup failed. */
   | { readonly type: 'failed'; readonly attempt: number; readonly error: KafkaError }
   | { readonly type: 'heartbeat failed'; readonly error: KafkaError }
-  /** The topics that `find topics` asked for; those that do not exist are left out. */
+  /** The result of `find topics`. Topics that do not exist are omitted. */
   | {
       readonly type: 'topics';
       readonly attempt: number;
       readonly topics: GroupTopics;
-      /** What `decide` said. */
+      /** The result of `assignAsync`. */
       readonly decided?: GroupAssignment | undefined;
     }
-  /** The consumer has given up the partitions of this revocation. */
+  /** The consumer has completed this revocation. */
   | { readonly type: 'revoked'; readonly revocation: number }
-  /** A commit made as this member was refused with a code that says it is none. */
+  /** A commit by this member was rejected with a membership error. */
   | {
       readonly type: 'commit refused';
       readonly errorCode: number;
       readonly memberId: string;
       readonly generation: number;
     }
-  /** `tell`: the group is to hear of it. */
+  /** `notify` says whether to send LeaveGroup. */
   | { readonly type: 'leave'; readonly tell: boolean };
 
 export type ClassicEffect =
@@ -66,10 +68,10 @@ export type ClassicEffect =
       readonly type: 'find topics';
       readonly attempt: number;
       readonly topics: readonly string[];
-      /** To be asked, with the topics found: an assignor of the application's own takes its time. */
+      /** Runs a custom assignor, which may be asynchronous, on the topics that were found. */
       readonly decide: (topics: GroupTopics) => Promise<GroupAssignment | undefined>;
     }
-  /** This member leads: `topics` are to be looked at from time to time. Empty: no longer. */
+  /** As the leader, watch `topics` for partition changes. An empty list stops watching. */
   | { readonly type: 'watch topics'; readonly attempt: number; readonly topics: readonly string[] }
   | { readonly type: 'coordinator moved' }
   | { readonly type: 'state'; readonly state: MembershipState };

@@ -1,4 +1,4 @@
-// The member of a classic group as a transcript: what goes in, and every effect that comes out.
+// Transcript tests of ClassicMember. Each test feeds inputs and checks every effect.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -30,7 +30,7 @@ const OPTIONS: GroupOptions = {
 const at = (...partitions: number[]): TopicPartition[] =>
   partitions.map((partition) => ({ topic: 'apples', partition }));
 
-/** What a member that wants apples tells. */
+/** The encoded subscription of a member that subscribes to `apples`. */
 const APPLES = subscriptionBytes({
   topics: ['apples'],
   owned: [],
@@ -94,7 +94,7 @@ class Story {
     return this.in({ type: 'heartbeat answered', request, sentAt: this.now, errorCode });
   }
 
-  /** The lines since the last call. */
+  /** Returns the transcript lines since the last call. */
   told(): string[] {
     const { lines } = this;
     this.lines = [];
@@ -201,7 +201,7 @@ test('eager: gives up everything before it joins, and heartbeats meanwhile', () 
   story.in({ type: 'revoked', revocation: 3 });
   assert.deepEqual(story.told(), [
     '4000 -> Heartbeat 1',
-    // Reckoned from the last heartbeat that met no rebalance.
+    // The deadline is measured from the last heartbeat that saw no rebalance.
     '4000 revoke#3 until 61000 apples-0 apples-1',
     '4000 is rebalancing',
     '7000 -> Heartbeat 1',

@@ -1,26 +1,33 @@
-// A member of a classic group as a state machine: inputs and the time go in, effects come out. It sends nothing and waits for nothing itself.
+// The state machine of a classic-protocol group member. It maps inputs and the time to effects, and performs
+// no I/O.
 //
-//               ┌───────────────────────── retry, after a back-off ──────────────────────────┐
-//               v                                                                            │
-//   idle ──> joining ──answer──> (leader: finding topics) ──> syncing ──answer──> stable     │
-//               ^                                                 │                 │        │
-//               │                                                 └──── refused ────┼────────┘
-//               │                                                                   │ rebalance, subscription, topics changed
-//               └────────── given up ────────── giving up <─────────────────────────┘
+//               ┌───────────────────────────── retry with backoff ───────────────────────────────┐
+//               v                                                                                │
+//   idle ──> joining ──response──> (leader: finding topics) ──> syncing ──response──> stable     │
+//               ^                                                   │                   │        │
+//               │                                                   └───── error ───────┼────────┘
+//               │                                                                       │ rebalance, or
+//               changed
+//               └─────────── revoked ─────────── revoking <─────────────────────────────┘ subscription or
+//               topics
 //
-// A JoinGroup or SyncGroup whose answer does not come, or whose connection breaks, is sent again: entry.ts.
+// An eager member revokes everything before it joins. A cooperative member revokes only unsubscribed topics
+// before joining. After the sync it revokes the partitions it no longer has and rejoins. JoinRetry decides
+// when JoinGroup and SyncGroup are resent.
 //
-//   eager        gives up everything before it joins
-//   cooperative  gives up only what it no longer subscribes to; after the sync what is not assigned any more, and then joins again
+// Heartbeats are sent in every state while the member has a generation, even while a JoinGroup is pending.
+// All partitions are lost `sessionTimeout` after the last acknowledged heartbeat was sent, because the
+// coordinator may have removed the member.
 //
-// A heartbeat goes out every `heartbeatInterval` as long as the coordinator knows the member (generation >= 0), in every one of these states:
-// also while a JoinGroup waits for the other members, which takes as long as they need. When none has been answered for `sessionTimeout`,
-// reckoned from when the last answered one was sent, the coordinator may have removed the member: everything is lost. Answers to JoinGroup
-// and SyncGroup prove nothing: they may have been on their way for long, and a SyncGroup to a stable group does not prolong the session. So the
-// first heartbeat goes out with the SyncGroup, and the assignment is taken when both are answered.
+// JoinGroup and SyncGroup responses do not prove that the session is alive. They may have been delayed, and a
+// SyncGroup to a stable group does not extend the session. So the first heartbeat is sent with the SyncGroup,
+// and the assignment is applied only after both responses.
 //
-// Must stay true: what is owned is either told to the coordinator in the next JoinGroup, given up before it, or lost; an answer counts only for
-// the attempt, and a heartbeat's only for the member id and generation, that it was sent for; `failed` and `left` are final.
+// Invariants:
+// - An owned partition is reported in the next JoinGroup, revoked before it, or lost.
+// - A response applies only to its own attempt. A heartbeat response applies only to its member id and
+//   generation.
+// - `failed` and `left` are final.
 
 import { ErrorCode } from '@moldau/protocol';
 import type { JoinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
@@ -54,7 +61,7 @@ type Phase =
   | 'left'
   | 'failed';
 
-/** As many failures in a row are told as `stalled`. */
+/** Consecutive failures after which the state is `stalled`. */
 const STALLED_AFTER = 3;
 
 export class ClassicMember {
@@ -64,25 +71,25 @@ export class ClassicMember {
   readonly #entry: Entry;
   readonly #assignors: readonly (Assignor | SlowAssignor)[];
   readonly #cooperative: boolean;
-  /** What the coordinator chose for this generation. */
+  /** The assignor that the coordinator selected for this generation. */
   #assignor: Assignor | SlowAssignor;
   #phase: Phase = 'idle';
   readonly #topics = new ToldTopics();
   #memberId = '';
   #generation = -1;
   #reason = 'the consumer starts';
-  /** When this member leads. */
+  /** Set while this member is the group leader. */
   #leadership: Leadership | undefined;
   #syncRequest: SyncGroupRequest | undefined;
   readonly #session: ClassicSession;
-  /** An assignment that waits for the first heartbeat of its generation. */
+  /** A SyncGroup response that is waiting for the first heartbeat response of its generation. */
   #synced: { readonly response: SyncGroupResponse; readonly sentAt: number } | undefined;
   #everStable = false;
   readonly #told = new ToldState();
   #effects: ClassicEffect[] = [];
   #now = 0;
 
-  /** `backoff`: ms to wait after so many failures in a row. */
+  /** @param backoff returns the delay in ms for a number of consecutive failures */
   constructor(options: GroupOptions, backoff: (failures: number) => number) {
     this.#options = options;
     this.#backoff = backoff;
@@ -106,12 +113,15 @@ export class ClassicMember {
     };
   }
 
-  /** Monotonic ms: `tick` is wanted then. */
+  /** Monotonic time of the next `tick`, in ms. */
   get due(): number {
     return Math.min(this.#entry.due, this.#session.due, this.ownership.deadline, this.#claimEnd);
   }
 
-  /** Monotonic ms: a coordinator that has not got the JoinGroup by then has removed the member, however its heartbeats go. */
+  /**
+   * Monotonic time at which owned partitions are lost. A coordinator that has no JoinGroup by then removes
+   * the member, despite its heartbeats.
+   */
   get #claimEnd(): number {
     const entering = this.#phase === 'joining' || this.#phase === 'waiting' || this.#phase === 'syncing';
     if (!entering || this.ownership.owned.size === 0) return Infinity;
@@ -135,7 +145,7 @@ export class ClassicMember {
         this.#rejoin(this.#reason);
         break;
       case 'subscribe':
-        // A JoinGroup that is under way carries the old topics; once its assignment is taken, the next one goes out.
+        // A JoinGroup in flight has the old topics. The member rejoins once that assignment is applied.
         if (this.#topics.want(input.topics) && this.#phase === 'stable')
           this.#rejoin('the subscription has changed');
         break;
@@ -177,7 +187,7 @@ export class ClassicMember {
         break;
       case 'commit refused':
         if (input.memberId === this.#memberId && input.generation === this.#generation) {
-          // It says nothing about the session.
+          // Pass 0 as `sentAt`, because a commit does not extend the session.
           if (input.errorCode !== ErrorCode.REBALANCE_IN_PROGRESS)
             this.#heartbeatAnswered(input.errorCode, 0);
           else if (this.#phase === 'stable') this.#rejoin('the group is rebalancing');
@@ -203,7 +213,7 @@ export class ClassicMember {
     if (this.#now >= this.#entry.due) {
       if (this.#phase === 'syncing' && this.#entry.doubted) this.#rejoin('the group is rebalancing');
       else if (this.#phase === 'syncing') this.#sendSync();
-      // The group is a generation further than what this member would claim, and the next leader would give its partitions away.
+      // The group has moved past this member's generation, so the next leader would reassign its partitions.
       else if (this.#entry.doubted) this.#thrownOut('the answer to the JoinGroup was lost');
       else this.#join();
     }
@@ -214,7 +224,7 @@ export class ClassicMember {
 
   // Joining
 
-  /** Gives up what must be given up before the next JoinGroup, then sends it. */
+  /** Revokes the partitions that must be released first, then sends JoinGroup. */
   #rejoin(reason: string): void {
     this.#reason = reason;
     this.#entry.drop();
@@ -228,7 +238,7 @@ export class ClassicMember {
         this.#join();
         return;
       }
-      // The group began to wait for its members after this.
+      // The coordinator's rebalance timeout started no earlier than `lastStableAt`.
       this.#effects.push(
         ...this.ownership.revoke(giveUp, this.#session.calmAt + this.#options.rebalanceTimeout),
       );
@@ -243,7 +253,7 @@ export class ClassicMember {
   #join(): void {
     this.#phase = 'joining';
     this.#topics.tell();
-    // One that comes without an id is answered at once, with an id for the next; sending it again would ask for another id.
+    // A JoinGroup without a member id gets an immediate response. Resending it would allocate another id.
     const mayBeHeld = this.#memberId !== '' || this.#options.groupInstanceId !== undefined;
     const attempt = this.#entry.send(this.#now, mayBeHeld);
     const request = joinOf(
@@ -276,7 +286,7 @@ export class ClassicMember {
       this.#fail(groupError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, this.#options.groupId, { fatal: true }));
       return;
     }
-    // An assignment in between was never heard of: what is claimed of an earlier one counts for nothing, and others may get it now.
+    // The member missed a generation. Its old partitions may now belong to other members.
     if (response.generationId !== this.#generation + 1) this.#effects.push(...this.ownership.loseAll());
     this.#memberId = response.memberId;
     this.#generation = response.generationId;
@@ -317,7 +327,7 @@ export class ClassicMember {
     this.#effects.push({ type: 'sync', attempt, request: this.#syncRequest! });
   }
 
-  /** The assignment counts once a heartbeat of its generation was answered: the answers to JoinGroup and SyncGroup may be old. */
+  /** Applies the assignment once a heartbeat of its generation has succeeded. */
   #takeAssignment(): void {
     if (this.#synced === undefined || !this.#session.proven) return;
     const { response, sentAt } = this.#synced;
@@ -327,13 +337,13 @@ export class ClassicMember {
       this.#fail(groupError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, this.#options.groupId, { fatal: true }));
       return;
     }
-    // To join again would bring the same, without end: nobody reads what is left out, as in kafkajs.
+    // Rejoining would yield the same assignment forever. Ignore unsubscribed partitions, as KafkaJS does.
     const partitions =
       this.#assignor.ignoresSubscriptions === true
         ? told.filter((partition) => this.#topics.has(partition))
         : told;
     if (!partitions.every((partition) => this.#topics.has(partition))) {
-      // Of a subscription that has changed since.
+      // The assignment was computed for an earlier subscription.
       this.#reason = 'the assignment does not match the subscription';
       this.#joinLater(this.#reason);
       return;
@@ -356,7 +366,7 @@ export class ClassicMember {
     }
   }
 
-  /** An error code in the answer to a JoinGroup or SyncGroup. */
+  /** Handles an error code in a JoinGroup or SyncGroup response. */
   #refused(code: number): void {
     if (coordinatorMoved(code)) this.#effects.push({ type: 'coordinator moved' });
     const { forgets, joins, reason } = entryRefusal(code);
@@ -371,16 +381,18 @@ export class ClassicMember {
 
   #requestFailed(error: KafkaError): void {
     if (!error.retriable) {
-      // A leader that cannot assign: the others would wait for it until its session ends.
+      // A leader that cannot assign leaves, so that the other members need not wait for its session to
+      // expire.
       if (this.#phase === 'finding topics') this.#tellLeave();
       this.#fail(error);
     }
-    // It may have arrived: sent again as it was, it is answered by what the group is now. A JoinGroup instead would begin another rebalance.
+    // The SyncGroup may have arrived, and resending it is harmless. A JoinGroup would trigger another
+    // rebalance.
     else if (this.#phase === 'syncing') this.#entry.later(this.#now, error.message);
     else this.#joinLater(error.message);
   }
 
-  // Staying a member
+  // Heartbeats
 
   #heartbeatAnswered(code: number, sentAt: number): void {
     this.#entry.coordinatorAnswered();
@@ -391,18 +403,19 @@ export class ClassicMember {
         this.#takeAssignment();
         break;
       case ErrorCode.REBALANCE_IN_PROGRESS: {
-        // Brokers before Kafka 2.3 answer so between JoinGroup and SyncGroup too: what was sent before the assignment was taken says nothing
-        // about another rebalance.
+        // Brokers before Kafka 2.3 also return this between JoinGroup and SyncGroup. It signals a new
+        // rebalance only if the member was already stable.
         const wasStable = this.#phase === 'stable';
         this.#session.prove(sentAt, false);
         this.#takeAssignment();
         if (wasStable) this.#rejoin('the group is rebalancing');
-        // A SyncGroup that waited was answered when the next rebalance began.
+        // The coordinator completes pending SyncGroup requests when a new rebalance starts, so a response is
+        // overdue.
         else if (this.#phase === 'syncing' && this.#synced === undefined) this.#entry.doubt(this.#now);
         break;
       }
       case ErrorCode.ILLEGAL_GENERATION:
-        // The group may have come to the next generation just now: the answer to the JoinGroup is on its way.
+        // The group may have just advanced its generation, with the JoinGroup response still in transit.
         if (this.#phase === 'joining') this.#entry.doubt(this.#now);
         else this.#thrownOut('the generation was an old one');
         break;
@@ -426,17 +439,18 @@ export class ClassicMember {
     this.#rejoin(reason);
   }
 
-  /** The coordinator does not count this member's partitions as its own, or may not. */
+  /** Drops the generation and all partitions, which the coordinator may have reassigned. */
   #forgetGeneration(): void {
     this.#generation = -1;
     this.#session.close();
     this.#effects.push(...this.ownership.loseAll());
   }
 
-  // The end
+  // Shutdown
 
   #tellLeave(): void {
-    // A static member's place is kept until its session ends, so that it can come back to it.
+    // A static member does not leave. It keeps its assignment until the session expires, so that it can
+    // return.
     if (this.#memberId !== '' && this.#options.groupInstanceId === undefined) {
       this.#effects.push({ type: 'leave', memberId: this.#memberId, reason: 'the consumer is being closed' });
     }
@@ -457,7 +471,7 @@ export class ClassicMember {
     if (phase === 'left') this.#say({ state: 'left' });
   }
 
-  // What is told
+  // Notifications
 
   #watch(topics: readonly string[]): void {
     this.#effects.push({ type: 'watch topics', attempt: this.#entry.attempt, topics });

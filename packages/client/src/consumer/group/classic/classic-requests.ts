@@ -1,4 +1,4 @@
-// The requests of a classic group's member, from what it knows.
+// Builds the requests of a classic-protocol member.
 
 import { newHeartbeatRequest, type HeartbeatRequest } from '@moldau/protocol/generated/heartbeat.ts';
 import {
@@ -66,7 +66,7 @@ export const syncOf = (
     ),
   });
 
-/** The partitions that the answer gives; undefined when it is not of this protocol, or cannot be read. */
+/** Returns the assigned partitions, or undefined if the response is malformed or for another protocol. */
 export const assignedBy = (
   { protocolName, assignment }: SyncGroupResponse,
   protocol: string,

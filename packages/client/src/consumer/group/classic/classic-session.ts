@@ -1,9 +1,12 @@
-// When a classic member sends its heartbeats, and until when it may believe that the coordinator counts it as a member.
+// Schedules a classic member's heartbeats and tracks when its session expires.
 //
-//   begin (JoinGroup answered) ──> not proven ──heartbeat answered──> proven until sentAt + session time-out ──> end
+//   begin (JoinGroup response) ──> unconfirmed ──heartbeat response──> confirmed until sentAt + session
+//   timeout
 //
-// Must stay true: the session is never believed to last longer than the coordinator's: only an answered heartbeat prolongs it, from when it
-// was sent. One heartbeat is under way at a time.
+// Invariants:
+// - The local session never outlasts the coordinator's. Only an acknowledged heartbeat extends it, measured
+//   from its send time.
+// - At most one heartbeat is in flight.
 
 export class ClassicSession {
   readonly #interval: number;
@@ -15,18 +18,18 @@ export class ClassicSession {
   #provenAt = 0;
   #calmAt = 0;
 
-  /** Both in ms. */
+  /** Both durations are in ms. */
   constructor(heartbeatInterval: number, sessionTimeout: number) {
     this.#interval = heartbeatInterval;
     this.#timeout = sessionTimeout;
   }
 
-  /** A heartbeat of this generation was answered. */
+  /** Whether a heartbeat of this generation has been acknowledged. */
   get proven(): boolean {
     return this.#proven;
   }
 
-  /** When the last request was sent that met no rebalance: one that is under way now began after it. */
+  /** Send time of the last request that saw no rebalance. Any current rebalance started later. */
   get calmAt(): number {
     return this.#calmAt;
   }
@@ -39,9 +42,9 @@ export class ClassicSession {
     return Math.min(this.#heartbeatAt, this.end);
   }
 
-  /** A generation begins, whose JoinGroup was sent at `joinedAt`: its first heartbeat is wanted now. */
+  /** Starts a generation whose JoinGroup was sent at `joinedAt`. The first heartbeat is due immediately. */
   begin(joinedAt: number, now: number): void {
-    // A member that was none has nothing to lose until it is proven; one that was goes on with what is proven.
+    // A new member owns nothing yet, so its timeout can start now. An existing member keeps its deadline.
     if (!this.#open) this.#provenAt = now;
     this.#open = true;
     this.#proven = false;
@@ -54,7 +57,7 @@ export class ClassicSession {
     this.#heartbeatAt = Infinity;
   }
 
-  /** Whether a heartbeat is to be sent now. */
+  /** Returns whether to send a heartbeat now, and if so marks it as in flight. */
   beat(now: number): boolean {
     if (now < this.#heartbeatAt) return false;
     this.#heartbeatAt = now + this.#interval;
@@ -63,12 +66,15 @@ export class ClassicSession {
     return true;
   }
 
-  /** The heartbeat that was under way is answered, or will not be. */
+  /** Called when the in-flight heartbeat completes or fails. */
   ended(): void {
     this.#underWay = false;
   }
 
-  /** The same, of an earlier generation: the first of this one may have waited for it. */
+  /**
+   * Called when a heartbeat of an earlier generation completes. It may have delayed this generation's first
+   * heartbeat.
+   */
   endedOfAnother(now: number): void {
     this.#underWay = false;
     if (this.#open && !this.#proven) this.#heartbeatAt = now;
@@ -80,7 +86,7 @@ export class ClassicSession {
     if (calm) this.#calmAt = Math.max(this.#calmAt, sentAt);
   }
 
-  /** The next heartbeat not later than `at`. */
+  /** Schedules the next heartbeat no later than `at`. */
   again(at: number): void {
     if (this.#open) this.#heartbeatAt = Math.min(this.#heartbeatAt, at);
   }

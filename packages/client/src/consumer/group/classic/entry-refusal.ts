@@ -1,11 +1,11 @@
-// What an error code in the answer to a JoinGroup or SyncGroup means for the member.
+// Maps JoinGroup and SyncGroup error codes to the member's reaction.
 //
-//   code                              what the member forgets      joins again
-//   UNKNOWN_MEMBER_ID                 its id and its generation    after a back-off
-//   ILLEGAL_GENERATION                its generation               after a back-off
-//   REBALANCE_IN_PROGRESS             nothing                      at once
-//   others that pass                  nothing                      after a back-off
-//   others                                                         never: it has failed
+//   error code               resets                     rejoins
+//   UNKNOWN_MEMBER_ID        member id and generation   after a backoff
+//   ILLEGAL_GENERATION       generation                 after a backoff
+//   REBALANCE_IN_PROGRESS    nothing                    immediately
+//   other retriable errors   nothing                    after a backoff
+//   all others               nothing                    never (fatal)
 
 import { ErrorCode } from '@moldau/protocol';
 
@@ -14,7 +14,7 @@ import { mayRetry } from '../group-errors.ts';
 export interface EntryRefusal {
   readonly forgets: 'id' | 'generation' | 'nothing';
   readonly joins: 'at once' | 'later' | 'never';
-  /** For the next JoinGroup; undefined: what it was. */
+  /** The reason for the next JoinGroup. Undefined keeps the previous one. */
   readonly reason?: string;
 }
 
@@ -26,7 +26,7 @@ export function entryRefusal(code: number): EntryRefusal {
       return { forgets: 'generation', joins: 'later', reason: 'the generation was an old one' };
     case ErrorCode.REBALANCE_IN_PROGRESS:
       return { forgets: 'nothing', joins: 'at once', reason: 'the group began to rebalance again' };
-    // Of a broker that is being upgraded: another, or the same a moment later, may know it.
+    // During a rolling upgrade, the coordinator may support this version on a later attempt.
     case ErrorCode.UNSUPPORTED_VERSION:
       return { forgets: 'nothing', joins: 'later' };
     default:

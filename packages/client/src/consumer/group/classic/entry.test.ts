@@ -1,4 +1,4 @@
-// When a JoinGroup or SyncGroup is sent again, as times.
+// Tests when JoinGroup and SyncGroup are resent.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -57,7 +57,7 @@ test('the back-off grows with failures, and begins anew once the coordinator has
   under.coordinatorAnswered();
   under.later(1_000, 'cut again');
   assert.equal(under.due, 1_100);
-  // Whether the member is in is another question.
+  // The failure count resets only when the join succeeds.
   assert.deepEqual(under.failures, { count: 4, why: 'cut again' });
   under.succeeded();
   assert.equal(under.failures.count, 0);

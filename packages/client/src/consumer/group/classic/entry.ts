@@ -1,24 +1,25 @@
-// The JoinGroup or SyncGroup of a member: the attempt that counts, and when it is sent again.
+// Tracks the current JoinGroup or SyncGroup attempt and decides when to resend it.
 //
-//            ┌──────────── the answer does not come: 4 s, 8 s, … 30 s ───────────┐
-//            v                                                                   │
-//   none ──send──> under way ──answered──> none                                  │
-//            ^         │  └── a heartbeat shows that the group has gone on: 1 s ─┘
-//            │         v failed, refused for now
-//            └──── waiting (back-off)
+//            ┌─────────────────── no response: 4 s, 8 s, … 30 s ───────────────────┐
+//            v                                                                     │
+//   none ──send──> in flight ──response──> none                                    │
+//            ^         │  └── a heartbeat shows that the group has moved on: 1 s ──┘
+//            │         v retriable error
+//            └──── backing off
 //
-// The coordinator holds both back until all members have sent theirs, for as long as that takes, so silence says nothing by itself. But when the
-// connection is dead without a word, the whole group waits for this one member. Sending again over another is harmless: a JoinGroup or SyncGroup
-// that the coordinator has already, or has answered already, is answered by what the group is now.
+// The coordinator delays both responses until all members have sent their requests, so a slow response is
+// normal. But a dead connection would block the whole group. Resending on a new connection is harmless,
+// because the coordinator responds to a duplicate with the group's current state.
 //
-// Must stay true: an answer counts only for the last attempt; the wait for an answer grows, so that a rebalance that takes minutes costs a member
-// a few connections and no more.
+// Invariants:
+// - Only the response to the latest attempt is used.
+// - The resend interval grows, so a long rebalance costs only a few connections.
 
-/** ms. Longer than a broker's group.initial.rebalance.delay.ms (3 s by default), which every new group waits out. */
+/** Longer than group.initial.rebalance.delay.ms (3 s by default), which delays every new group. */
 const FIRST_PATIENCE = 4_000;
 const LONGEST_PATIENCE = 30_000;
 
-/** ms that an answer may take that must have been written already. */
+/** Grace period for a response that the coordinator must already have sent. */
 const ON_ITS_WAY = 1_000;
 
 export class Entry {
@@ -29,11 +30,11 @@ export class Entry {
   #patientUntil = Infinity;
   #doubted = false;
   #failures = 0;
-  /** Failures since the coordinator last answered anything: what the back-off grows with. */
+  /** Failures since the coordinator's last response of any kind. This determines the backoff. */
   #unanswered = 0;
   #why = '';
 
-  /** `backoff`: ms to wait after so many failures in a row. */
+  /** @param backoff returns the delay in ms for a number of consecutive failures */
   constructor(backoff: (failures: number) => number) {
     this.#backoff = backoff;
   }
@@ -42,22 +43,22 @@ export class Entry {
     return this.#attempt;
   }
 
-  /** Failures in a row, and the last reason. */
+  /** The number of consecutive failures and the last reason. */
   get failures(): { readonly count: number; readonly why: string } {
     return { count: this.#failures, why: this.#why };
   }
 
-  /** Monotonic ms: something is to be sent (again). */
+  /** Monotonic time of the next send or resend, in ms. */
   get due(): number {
     return Math.min(this.#sendAt, this.#patientUntil);
   }
 
-  /** The group has gone on without this member having the answer. */
+  /** Whether the group has moved on although the response has not arrived. */
   get doubted(): boolean {
     return this.#doubted;
   }
 
-  /** What is under way, or waits, counts no more. */
+  /** Cancels the current attempt and any scheduled retry. */
   drop(): void {
     this.#attempt++;
     this.#doubted = false;
@@ -66,9 +67,11 @@ export class Entry {
     this.#patience = FIRST_PATIENCE;
   }
 
-  /** @returns the attempt's number. `mayBeHeld`: the coordinator may let it wait for other members */
+  /**
+   * Starts an attempt and returns its number. `mayBlock` says whether the coordinator may delay the response.
+   */
   send(now: number, mayBeHeld: boolean): number {
-    // In vain so far.
+    // The previous attempt timed out, so wait longer.
     if (now >= this.#patientUntil) this.#patience = Math.min(2 * this.#patience, LONGEST_PATIENCE);
     this.#sendAt = Infinity;
     this.#doubted = false;
@@ -76,7 +79,7 @@ export class Entry {
     return ++this.#attempt;
   }
 
-  /** Whether that was the answer that is waited for; if so, nothing is under way any more. */
+  /** Completes the current attempt. Returns false if `attempt` is stale. */
   answered(attempt: number): boolean {
     if (attempt !== this.#attempt) return false;
     this.#patience = FIRST_PATIENCE;
@@ -85,7 +88,7 @@ export class Entry {
     return true;
   }
 
-  /** To be sent after a back-off. */
+  /** Schedules a retry after a backoff. */
   later(now: number, why: string): void {
     this.drop();
     this.#failures++;
@@ -93,7 +96,7 @@ export class Entry {
     this.#sendAt = now + this.#backoff(++this.#unanswered);
   }
 
-  /** The group has gone on: the answer is on its way, or will not come. */
+  /** Shortens the wait because the group has moved on. The response is either in transit or lost. */
   doubt(now: number): void {
     if (this.#patientUntil === Infinity || this.#doubted) return;
     this.#doubted = true;
@@ -104,7 +107,7 @@ export class Entry {
     this.#unanswered = 0;
   }
 
-  /** The member is in. */
+  /** Resets the failure count after a successful join. */
   succeeded(): void {
     this.#failures = 0;
   }

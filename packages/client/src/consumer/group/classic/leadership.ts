@@ -1,5 +1,5 @@
-// What the leader of a generation knows: the members with their subscriptions, and the partitions as it assigned them. When those change, it
-// has to call for another rebalance: nobody else looks.
+// The group leader's state for one generation: the members' subscriptions and the partition counts that it
+// assigned. Only the leader detects partition changes and triggers a rebalance for them.
 
 import assert from 'node:assert/strict';
 
@@ -17,7 +17,10 @@ import { subscriptionOf } from '../subscription-bytes.ts';
 
 export class Leadership {
   readonly #members: readonly MemberSubscription[];
-  /** The coordinator has an assignment already: a static leader that came back (KIP-814) only looks at the topics. */
+  /**
+   * Set for a returning static leader (KIP-814). The coordinator keeps its assignment, and the leader only
+   * watches the topics.
+   */
   readonly #skip: boolean;
   #sizes: ReadonlyMap<string, number> | undefined;
 
@@ -33,12 +36,16 @@ export class Leadership {
     return [...new Set(this.#members.flatMap((member) => member.topics))].toSorted();
   }
 
-  /** What a slow assignor says, for `assign`. undefined: none is asked. @throws KafkaError */
+  /**
+   * Runs an asynchronous assignor. Returns undefined for a synchronous one or a skipped assignment.
+   *
+   * @throws KafkaError
+   */
   async decide(assignor: Assignor | SlowAssignor, topics: GroupTopics): Promise<GroupAssignment | undefined> {
     return this.#skip || !('decide' in assignor) ? undefined : await assignor.decide(topics, this.#members);
   }
 
-  /** @param decided by a slow assignor */
+  /** @param customAssignment the result of `assignAsync` */
   assign(
     assignor: Assignor | SlowAssignor,
     topics: GroupTopics,
@@ -51,7 +58,7 @@ export class Leadership {
     return [...decided];
   }
 
-  /** Partitions were added, or a topic came or went, since `assign`. */
+  /** Whether partitions or topics were added or removed since `assign()`. */
   changedBy(topics: GroupTopics): boolean {
     const before = this.#sizes;
     if (before === undefined) return false;

@@ -1,4 +1,4 @@
-// A classic member with a coordinator that a script plays: what it notices between the requests.
+// Tests a running classic member against a scripted coordinator.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -42,7 +42,7 @@ const OPTIONS: GroupOptions = {
   rebalanceTimeout: 60_000,
 };
 
-/** A group of one: it leads, and gets what it assigned itself. */
+/** Scripts a single-member group. The member is the leader and receives its own assignment. */
 function coordinate(cluster: ScriptedCluster, syncing: () => Promise<void>): void {
   let generation = 0;
   cluster
@@ -82,7 +82,7 @@ test('a topic that grows between the assignment and its answer is noticed by the
     let syncs = 0;
     coordinate(cluster, async () => {
       if (syncs++ > 0) return;
-      // The assignment for one partition is on its way when all clients hear of the second.
+      // The client learns of a second partition while the assignment for one is in transit.
       cluster.topic('t', [
         { leader: 1, epoch: 0 },
         { leader: 1, epoch: 0 },

@@ -1,4 +1,5 @@
-// A member of a classic group at work: the state machine with requests, topics and the consumer around it.
+// Runs the ClassicMember state machine against a cluster: sends its requests, looks up topics and calls the
+// consumer.
 
 import { heartbeatRequest, heartbeatResponse } from '@moldau/protocol/generated/heartbeat.ts';
 import { joinGroupRequest, joinGroupResponse } from '@moldau/protocol/generated/join-group.ts';
@@ -23,16 +24,21 @@ import type { Ownership } from '../ownership.ts';
 import type { ClassicEffect, ClassicInput } from './classic-events.ts';
 import { ClassicMember } from './classic-member.ts';
 
-/** ms after which the topics of the group are asked for again: the client forgets those that nobody uses, and a missing one may be there. */
+/**
+ * How often the leader requests the group's topics. This keeps them cached and detects missing ones that were
+ * created.
+ */
 const WATCH_INTERVAL = 30_000;
 
-/** The first versions that have group instance ids. */
+/** The first versions that support `group.instance.id`: for JoinGroup, and for SyncGroup and Heartbeat. */
 const STATIC_JOIN = 5;
 const STATIC_OTHERS = 3;
 
-/** From this version of JoinGroup on, a member without an id gets one at once and joins with it (KIP-394). */
+/**
+ * From this JoinGroup version, a member without an id gets one immediately and must rejoin with it (KIP-394).
+ */
 const ASKED_FOR_ID = 4;
-/** ms for that, since nothing is waited for. */
+/** Timeout of that first JoinGroup, which the coordinator does not delay. */
 const ID_TIMEOUT = 4_000;
 
 export class RunningClassicMember implements Member {
@@ -42,7 +48,7 @@ export class RunningClassicMember implements Member {
   readonly #handler: MembershipHandler;
   readonly #requests: GroupRequests;
   readonly #lane: TakenLane;
-  /** The JoinGroup or SyncGroup under way. */
+  /** Aborts the in-flight JoinGroup or SyncGroup. */
   #entering = new AbortController();
   readonly #machine: ClassicMember;
   readonly #runner: MemberRunner<ClassicInput, ClassicEffect>;
@@ -130,7 +136,7 @@ export class RunningClassicMember implements Member {
     }
   }
 
-  /** JoinGroup or SyncGroup: both wait until all members have sent theirs. One under way is given up for it, with its connection. */
+  /** Sends JoinGroup or SyncGroup. Any previous one is aborted and its connection closed. */
   #enter(effect: Extract<ClassicEffect, { type: 'join' | 'sync' }>): void {
     const sentAt = this.#cluster.clock.monotonic();
     const { attempt } = effect;
@@ -214,15 +220,17 @@ export class RunningClassicMember implements Member {
     this.#watchTimer = undefined;
     if (topics.length === 0) return;
     this.#watchTimer = this.#cluster.clock.setTimer(WATCH_INTERVAL, () => {
-      // What comes of it is in the next image.
+      // The result arrives through `onImage`.
       this.#cluster.topics(topics, { allowMissing: true }).catch(() => {});
       this.#watch(attempt, topics);
     });
-    // At once too: what changed between the assignment and now nobody has looked at.
+    // Also check now, in case the topics changed since the assignment was computed.
     this.#lookAtImage();
   }
 
-  /** To ask for what the image lacks would bring the next one, without end while a topic is missing. */
+  /**
+   * Reads only cached metadata. Requesting a missing topic here would publish a new image and loop forever.
+   */
   #lookAtImage(): void {
     const { attempt, topics: names } = this.#watched;
     if (names.length === 0) return;

@@ -1,4 +1,4 @@
-// The topics that a member wants, and those that its last JoinGroup told: when they differ, it has to join again.
+// The member's current subscription and the one in its last JoinGroup. The member must rejoin if they differ.
 
 import type { TopicPartition } from '../../../record.ts';
 
@@ -10,14 +10,14 @@ export class ToldTopics {
     return [...this.#wanted];
   }
 
-  /** Whether that is another subscription than before. */
+  /** Sets the subscription. Returns whether it changed. */
   want(topics: readonly string[]): boolean {
     const before = this.#wanted;
     this.#wanted = new Set(topics);
     return !isSame(before, this.#wanted);
   }
 
-  /** A JoinGroup carries them. */
+  /** Records that a JoinGroup carries the current subscription. */
   tell(): void {
     this.#told = this.#wanted;
   }

@@ -1,4 +1,4 @@
-// What happens to a member of a KIP-848 group, and what it wants done: the two sides of the state machine in epoch-member.ts.
+// The inputs and effects of the KIP-848 member state machine.
 
 import type {
   ConsumerGroupHeartbeatRequest,
@@ -21,16 +21,16 @@ export type EpochInput =
     }
   | { readonly type: 'failed'; readonly attempt: number; readonly error: KafkaError }
   | { readonly type: 'revoked'; readonly revocation: number }
-  /** Names of topics may be known now that were not. */
+  /** New metadata may resolve topic ids to names. */
   | { readonly type: 'metadata' }
-  /** A commit made as this member was refused with a code that says it is none. */
+  /** A commit by this member was rejected with a membership error. */
   | {
       readonly type: 'commit refused';
       readonly errorCode: number;
       readonly memberId: string;
       readonly generation: number;
     }
-  /** `tell`: the group is to hear of it. */
+  /** `notify` says whether to send the leave heartbeat. */
   | { readonly type: 'leave'; readonly tell: boolean };
 
 export type EpochEffect =
@@ -41,9 +41,9 @@ export type EpochEffect =
       readonly request: ConsumerGroupHeartbeatRequest;
     }
   | { readonly type: 'leave'; readonly request: ConsumerGroupHeartbeatRequest }
-  /** The assignment has topics whose names are not known. */
+  /** The assignment contains unknown topic ids. */
   | { readonly type: 'refresh metadata' }
   | { readonly type: 'coordinator moved' }
-  /** The brokers will not have this group in this protocol. */
+  /** The brokers do not allow this protocol for the group. */
   | { readonly type: 'not possible'; readonly error: KafkaError }
   | { readonly type: 'state'; readonly state: MembershipState };

@@ -1,4 +1,4 @@
-// The member of a KIP-848 group as a transcript: what goes in, and every effect that comes out.
+// Transcript tests of the KIP-848 member. Each test feeds inputs and checks every effect.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -58,7 +58,7 @@ class Story {
     return this;
   }
 
-  /** To the next moment at which the member wants to be woken. */
+  /** Advances to the member's next due time. */
   tick(): this {
     this.now = Math.max(this.now, this.member.due);
     return this.in({ type: 'tick' });
@@ -125,7 +125,7 @@ const joined = (options: Partial<GroupOptions> = {}): Story =>
     .tick()
     .answer({ memberEpoch: 1 });
 
-/** The heartbeats that follow soon on the news of having joined are over; the next is due at 12300. */
+/** Returns a member that has finished its fast heartbeats. The next one is due at 12300. */
 const calm = (options: Partial<GroupOptions> = {}): Story => {
   const story = joined(options);
   while (story.member.due - story.now < 5_000) story.tick().answer({ memberEpoch: 1 });
@@ -164,7 +164,7 @@ test('gives up before it reports, and heartbeats meanwhile', () => {
     '12300 -> epoch 1',
     '12300 revoke#3 until 72300 apples-1',
     '12300 is rebalancing',
-    // Still with the partition that is being given up.
+    // The heartbeat still includes the partition that is being revoked.
     '12300 -> epoch 2 has [1:0,1]',
   ]);
   story.lines.length = 0;

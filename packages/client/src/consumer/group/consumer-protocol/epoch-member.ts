@@ -1,21 +1,23 @@
-// A member of a KIP-848 group as a state machine: the coordinator decides who has what and tells each member its target; the member moves
-// towards it and reports what it has. All of it is one request, ConsumerGroupHeartbeat.
+// The state machine of a consumer-protocol (KIP-848) group member. The coordinator sends a target assignment,
+// and the member reconciles towards it and reports what it owns. All of this uses ConsumerGroupHeartbeat.
 //
-//                ┌──── fenced, unknown, session over: everything is lost ────┐
-//                v                                                           │
-//   idle ──> joining (epoch 0) ──answer: epoch n, target──> member ──────────┤
-//                ^                                            │ target != owned
-//                └── waiting, after a refusal                 v
-//                                      revoke what is not in the target ──given up──> take what is new ──> report
+//                ┌──── fenced, unknown or session expired: all partitions are lost ────┐
+//                v                                                                     │
+//   idle ──> joining (epoch 0) ──response: epoch n, target──> member ──────────────────┘
+//                ^                                              │ target != owned
+//                └── backoff after an error                     v
+//                                    revoke removed partitions ──> assign new partitions ──> report
 //
-// A partition is free for others only when a heartbeat reports the member's partitions without it, which happens after it was given up.
-// After each change the next heartbeats follow soon (heartbeat-pace.ts). Fields are sent when they changed, and all of them after a heartbeat that was not answered.
+// The coordinator reassigns a partition only after a heartbeat reports it as no longer owned. Heartbeats
+// carry only changed fields, or all fields after a failed heartbeat.
 //
-// Partitions belong to a topic's id. A topic that is deleted and made again under its name is another one: what was owned of the old one is lost, and the coordinator says who
-// has the new one.
+// Partitions belong to a topic id. If a topic is recreated, its old partitions are lost and the coordinator
+// assigns the new ones.
 //
-// Must stay true: what is reported is exactly what is owned; one heartbeat is under way at a time; nothing owned in one membership (joining
-// to fenced) is owned in the next.
+// Invariants:
+// - The reported partitions are exactly the owned ones.
+// - At most one heartbeat is in flight.
+// - No partition stays owned after the member is fenced.
 
 import { ErrorCode, uuidEquals, uuidToString } from '@moldau/protocol';
 import {
@@ -34,14 +36,14 @@ import { PartitionSet, partitionsByTopic } from '../partition-set.ts';
 import { ToldState } from '../told-state.ts';
 import type { EpochEffect, EpochInput } from './epoch-events.ts';
 
-/** Member epochs that say something else than an epoch. */
+/** Special member epoch values. */
 const JOIN = 0;
 const LEAVE = -1;
 const LEAVE_STATIC = -2;
 
 const STALLED_AFTER = 3;
 
-/** What the newest metadata say. */
+/** Maps between topic names and ids, using the latest metadata. */
 export interface TopicIds {
   nameOf(id: Uint8Array): string | undefined;
   idOf(name: string): Uint8Array | undefined;
@@ -60,7 +62,7 @@ export class EpochMember {
   readonly #backoff: (failures: number) => number;
   #phase: 'idle' | 'joining' | 'member' | 'left' | 'failed' = 'idle';
   #topics: readonly string[] = [];
-  /** The id that version 0 gives; version 1 takes `#memberId`. */
+  /** The member id from the coordinator (version 0). Version 1 uses the client-generated `#memberId`. */
   #givenId: string | undefined;
   #epoch = JOIN;
   #everMember = false;
@@ -68,9 +70,9 @@ export class EpochMember {
   #attempt = 0;
   #underWay = false;
   #failures = 0;
-  /** Of the last failure. */
+  /** Message of the last failure. */
   #failure = '';
-  /** What is in the way for longer, and is told at once. */
+  /** A long-lasting error that is reported as `stalled` immediately. */
   #why: KafkaError | undefined;
   #heartbeatAt = Infinity;
   #provenAt = 0;
@@ -78,7 +80,7 @@ export class EpochMember {
   #sendTopics = false;
   #sendOwned = false;
   #target: readonly TargetTopic[] | undefined;
-  /** Ids of the topics that were ever assigned, by name: of what is owned, the one it belongs to. */
+  /** The topic id of each assigned topic name. */
   readonly #ids = new Map<string, Uint8Array>();
   readonly #names = new Map<string, string>();
   readonly #told = new ToldState();
@@ -259,7 +261,7 @@ export class EpochMember {
         break;
       case ErrorCode.UNRELEASED_INSTANCE_ID:
       case ErrorCode.TOPIC_AUTHORIZATION_FAILED:
-        // The one ends when the other member's session does, the other when somebody grants it.
+        // These clear when the other member's session expires or when the ACL is granted.
         this.#why = error;
         this.#again(error);
         break;
@@ -279,12 +281,12 @@ export class EpochMember {
     }
   }
 
-  /** Another membership begins; nothing of the one before counts. */
+  /** Drops all partitions and rejoins. */
   #fenced(): void {
     this.#effects.push(...this.ownership.loseAll());
     this.#joinAnew();
     this.#heartbeatAt = this.#now;
-    // An answer that is still to come belongs to the old membership.
+    // Ignore the in-flight response, which belongs to the old membership.
     this.#attempt++;
     this.#underWay = false;
   }
@@ -296,7 +298,7 @@ export class EpochMember {
     this.#sendAll = true;
   }
 
-  // Towards the target
+  // Reconciliation
 
   #reconcile(since: number): void {
     if (this.#target === undefined || this.ownership.revoking) return;
@@ -323,7 +325,7 @@ export class EpochMember {
     this.#report();
   }
 
-  /** Nothing is committed of them: it would count for the new topic. */
+  /** Drops the partitions of recreated topics without a commit, which would apply to the new topic. */
   #loseReplaced(): void {
     const replaced = this.ownership.owned
       .sorted()
@@ -333,7 +335,7 @@ export class EpochMember {
     this.#report();
   }
 
-  /** The topic of that name is another one now. */
+  /** Whether the topic has been recreated with another id. */
   #isReplaced(topic: string, id: Uint8Array): boolean {
     const current = this.#topicIds.idOf(topic);
     return current !== undefined && !uuidEquals(current, id);
@@ -345,7 +347,7 @@ export class EpochMember {
     this.#reconcile(this.#now);
   }
 
-  /** The next heartbeat, now, says what is owned. */
+  /** Reports the owned partitions in an immediate heartbeat. */
   #report(): void {
     this.#sendOwned = true;
     this.#pace.news();
@@ -359,7 +361,7 @@ export class EpochMember {
     return name;
   }
 
-  // The end
+  // Shutdown
 
   #leave(tell: boolean): void {
     if (tell && (this.#epoch > JOIN || this.#underWay)) {
@@ -375,7 +377,7 @@ export class EpochMember {
     this.#say({ state: 'left' });
   }
 
-  /** Brokers from Kafka 3.7 on have the requests; the protocol itself is a feature of the cluster. */
+  /** Brokers have the API since Kafka 3.7, but the protocol must be enabled as a cluster feature. */
   #switchedOff(cause: KafkaError): KafkaError {
     return clientError('UNSUPPORTED_BY_BROKER', 'the brokers have the consumer protocol switched off', {
       group: this.#options.groupId,

@@ -1,4 +1,5 @@
-// A member of a KIP-848 group at work: the state machine with requests, topic names and the consumer around it.
+// Runs the KIP-848 state machine against a cluster: sends its heartbeats, resolves topic ids and calls the
+// consumer.
 
 import { uuidToString } from '@moldau/protocol';
 import {
@@ -35,7 +36,10 @@ export class RunningEpochMember implements Member {
   readonly #forget: () => void;
   #left: Promise<void> = Promise.resolve();
 
-  /** `notPossible`: the brokers will not have the group in this protocol; this member is of no further use. */
+  /**
+   * @param onUnsupported called if the brokers do not allow this protocol for the group. The member has then
+   *   stopped.
+   */
   constructor(
     cluster: Cluster,
     options: GroupOptions,
@@ -131,18 +135,18 @@ export class RunningEpochMember implements Member {
     );
   }
 
-  /** Names are found by id in the image, which has the topics that somebody asked for. */
+  /** Loads the topics into the metadata cache, so that their ids can be resolved. */
   #learn(topics: readonly string[]): void {
     if (topics.length === 0) return;
     this.#cluster.topics(topics, { allowMissing: true }).then(
       () => this.#runner.dispatch({ type: 'metadata' }),
       () => {
-        // The assignment will ask again.
+        // The lookup is repeated when an assignment has an unknown topic id.
       },
     );
   }
 }
 
-/** Version 0 has ids from the coordinator only (before KIP-1082): a member that joins has none yet. */
+/** In version 0 (before KIP-1082) the coordinator generates the member id, so a joining member sends none. */
 const withId = (request: ConsumerGroupHeartbeatRequest, version: number): ConsumerGroupHeartbeatRequest =>
   version === 0 && request.memberEpoch === 0 ? { ...request, memberId: '' } : request;

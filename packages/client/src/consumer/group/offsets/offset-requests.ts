@@ -1,5 +1,4 @@
-// OffsetCommit and OffsetFetch in every version: topics by name up to version 9, by id from 10; one group up to version 7 of OffsetFetch, a list
-// of groups from 8.
+// Builds and parses OffsetCommit and OffsetFetch for all versions.
 
 import { isZeroUuid, uuidToString } from '@moldau/protocol';
 import {
@@ -23,15 +22,15 @@ import type { TopicPartition } from '../../../record.ts';
 import type { GroupMetadata, OffsetToCommit } from '../../membership.ts';
 import { byTopicAndPartition, partitionsByTopic } from '../partition-set.ts';
 
-/** From this version of both APIs on topics go by id. */
+/** From this version, both APIs identify topics by id. */
 export const TOPIC_IDS_FROM = 10;
 const GROUP_LIST_FROM = 8;
 const STABLE_FROM = 7;
 
-/** The ids of the topics that a request is about; undefined when one is not known, so that names must be used. */
+/** Topic ids by name. If one is missing, the request must use a version with names. */
 export type TopicIds = ReadonlyMap<string, Uint8Array>;
 
-/** Which error each partition got; only those that have one. */
+/** A partition that has an error in the response. */
 export interface RefusedPartition extends TopicPartition {
   readonly errorCode: number;
 }
@@ -70,7 +69,11 @@ export function offsetCommitOf(
   });
 }
 
-/** @throws KafkaError PROTOCOL_ERROR when the answer is silent about one of `asked`: it counts as committed no more than as refused */
+/**
+ * Returns the partitions whose commit failed.
+ *
+ * @throws KafkaError PROTOCOL_ERROR if the response omits a requested partition
+ */
 export function refusedCommits(
   response: OffsetCommitResponse,
   ids: TopicIds,
@@ -88,7 +91,7 @@ export function refusedCommits(
   return answered.filter(({ errorCode }) => errorCode !== 0);
 }
 
-/** `member`: whose epoch the coordinator is to check (KIP-848); undefined: nobody's. */
+/** @param member the member whose epoch the coordinator should validate (KIP-848), if any */
 export function offsetFetchOf(
   groupId: string,
   member: GroupMetadata | undefined,
@@ -126,15 +129,17 @@ export function offsetFetchOf(
 }
 
 export interface FetchedOffsets {
-  /** Of the whole request. */
+  /** The group-level error code. */
   readonly errorCode: number;
   readonly offsets: readonly OffsetToCommit[];
   readonly refused: readonly RefusedPartition[];
 }
 
 /**
- * @throws KafkaError PROTOCOL_ERROR when the answer is silent about one of `asked`: taken for one without a committed offset, its records would be
- *   passed over, or read again
+ * Parses an OffsetFetch response.
+ *
+ * @throws KafkaError PROTOCOL_ERROR if it omits a requested partition. Treating that as "no committed offset"
+ *   would skip or reprocess records.
  */
 export function fetchedOffsets(
   response: OffsetFetchResponse,

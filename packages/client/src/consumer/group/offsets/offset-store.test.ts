@@ -1,4 +1,5 @@
-// What a coordinator leaves out of its answers is neither committed nor without a committed offset.
+// Tests that a partition missing from a coordinator response is an error, and that commits survive a
+// failover.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
@@ -27,7 +28,7 @@ import { createOffsetStore } from './offset-store.ts';
 
 const OFFSET_COMMIT = { request: offsetCommitRequest, response: offsetCommitResponse };
 
-/** These are committed; nothing is said of others. */
+/** Builds a response that acknowledges only the given partitions. */
 const committed = ({ topics }: OffsetCommitRequest, partitions: readonly number[]): OffsetCommitResponse =>
   newOffsetCommitResponse({
     topics: topics.map(({ name, topicId }) =>

@@ -1,13 +1,13 @@
-// The committed offsets of a group: written and read at its coordinator, retried as long as that may help.
+// Commits and fetches a group's offsets at its coordinator, with retries.
 //
 //   commit ──> OffsetCommit ──ok──> done
-//                  ├─ coordinator moved, loading, timed out, topic not known yet ──> again, after a back-off
-//                  ├─ of another generation, or a rebalance is under way ──> `refused` decides: again as the member of now, or an error
-//                  └─ anything else ──> error
+//                  ├─ coordinator moved or loading, timeout, unknown topic ──> retry with backoff
+//                  ├─ stale generation or rebalance in progress ──> `onRejected` decides whether to retry
+//                  └─ any other error ──> fail
 //
-// Commits of one store go out one after the other: a commit that is sent again must not undo a later one.
-//
-// Must stay true: a partition's commit is acknowledged by the coordinator or the promise rejects.
+// Invariants:
+// - Commits are serialized, so a retry cannot overwrite a later commit.
+// - A commit resolves only if the coordinator acknowledged every partition.
 
 import { ErrorCode, isZeroUuid, uuidEquals } from '@moldau/protocol';
 import { offsetCommitRequest, offsetCommitResponse } from '@moldau/protocol/generated/offset-commit.ts';
@@ -31,38 +31,53 @@ import {
   type TopicIds,
 } from './offset-requests.ts';
 
-/** Committed offsets of a group without being its member, for partitions that are assigned by hand. */
+/** Access to a group's committed offsets without membership, for manually assigned partitions. */
 export interface OffsetStore {
-  /** Those without a committed offset are left out. Waits for open transactions to end (require stable). @throws KafkaError */
+  /**
+   * Fetches committed offsets, omitting partitions that have none. Waits for pending transactional commits
+   * (`RequireStable`).
+   *
+   * @throws KafkaError
+   */
   committed(partitions: readonly TopicPartition[], signal?: AbortSignal): Promise<readonly OffsetToCommit[]>;
-  /** The same, asked once: waits for nothing. @throws KafkaError of what does not pass by waiting */
+  /**
+   * Like `committed()`, but makes a single attempt.
+   *
+   * @throws KafkaError for a non-retriable error
+   */
   committedOnce(partitions: readonly TopicPartition[], signal?: AbortSignal): Promise<CommittedAnswer>;
-  /** Retries what may be retried, for LONGEST_TRYING. @throws KafkaError */
+  /**
+   * Commits offsets, retrying retriable errors for up to API_TIMEOUT_MS.
+   *
+   * @throws KafkaError
+   */
   commit(offsets: readonly OffsetToCommit[], signal?: AbortSignal): Promise<void>;
 }
 
 /**
- * ms, Java's `default.api.timeout.ms`: as long as others need to notice that a coordinator has died, and to take its place, however soon a single request is given up.
- * Who cannot wait that long hands in a signal.
+ * Equals Java's `default.api.timeout.ms`. It is long enough for a coordinator failover, regardless of
+ * `requestTimeout`. Callers can stop earlier with a signal.
  */
 const LONGEST_TRYING = 60_000;
 
-/** As whom offsets are committed and read. */
+/** The member on whose behalf offsets are committed and fetched. */
 export interface Committer {
-  /** Changes with the generation. */
+  /** The current member id and generation. */
   readonly metadata: GroupMetadata;
-  /** The coordinator checks the member when offsets are read (KIP-848). */
+  /** Whether OffsetFetch must carry the member id and epoch (KIP-848). */
   readonly checksReads: boolean;
   /**
-   * The coordinator does not take the commit from `member`. Resolves when it is worth trying again with the `metadata` of then.
-   * @throws KafkaError when it is not
+   * Called when the coordinator rejects `member`. Resolves if the request should be retried with the current
+   * `metadata`.
+   *
+   * @throws KafkaError otherwise
    */
   refused(errorCode: number, member: GroupMetadata, signal: AbortSignal | undefined): Promise<void>;
 }
 
 /**
- * The offsets of a group that partitions are read for without joining it: commits have generation -1 and no member.
- * The coordinator refuses them (UNKNOWN_MEMBER_ID) while the group has members.
+ * Creates an offset store for a non-member. Its commits use generation -1, and fail with UNKNOWN_MEMBER_ID
+ * while the group has members.
  */
 export function createOffsetStore(cluster: Cluster, groupId: string): OffsetStore {
   const nobody = { groupId, generationId: -1, memberId: '', groupInstanceId: null };
@@ -75,7 +90,7 @@ export function createOffsetStore(cluster: Cluster, groupId: string): OffsetStor
   });
 }
 
-/** Codes that say: not from this member, or not now. */
+/** Error codes that concern the member's id or generation. */
 const MEMBER_CODES: ReadonlySet<number> = new Set([
   ErrorCode.UNKNOWN_MEMBER_ID,
   ErrorCode.ILLEGAL_GENERATION,
@@ -97,7 +112,7 @@ export class GroupOffsets implements OffsetStore {
     this.#committer = committer;
   }
 
-  /** `check` throws when the offsets may not be committed any more; it is called before each try. */
+  /** @param check called before each attempt. It throws if the offsets may no longer be committed. */
   commit(
     offsets: readonly OffsetToCommit[],
     signal?: AbortSignal,
@@ -174,7 +189,7 @@ export class GroupOffsets implements OffsetStore {
       const { found, open, why } = await this.committedOnce(left, signal);
       for (const offset of found) all.push(offset);
       if (why === undefined) return all;
-      // A transaction may take its time; a topic that the coordinator does not know by now has been deleted.
+      // Keep waiting for open transactions. A topic that is still unknown at the deadline has been deleted.
       if (isAboutId(why.errorCode) && this.#cluster.clock.monotonic() >= end) throw why;
       left = open;
       await this.#pause(++failures, signal);
@@ -223,7 +238,7 @@ export class GroupOffsets implements OffsetStore {
     };
   }
 
-  /** What the coordinator refused, or why there is no answer. */
+  /** Returns the failed partitions, or the KafkaError if the whole request failed. */
   async #try(ask: () => Promise<RefusedPartition[]>): Promise<RefusedPartition[] | KafkaError> {
     try {
       return await ask();
@@ -242,7 +257,11 @@ export class GroupOffsets implements OffsetStore {
     return new Map(names.flatMap((name) => (topics.has(name) ? [[name, topics.get(name)!.id]] : [])));
   }
 
-  /** Offsets of a topic mean nothing to one that was made anew under its name while they were being committed. @throws KafkaError UNKNOWN_TOPIC_ID */
+  /**
+   * Ensures that no topic was recreated between attempts, because the offsets would not apply to it.
+   *
+   * @throws KafkaError UNKNOWN_TOPIC_ID
+   */
   #sameTopics(ids: TopicIds, meant: Map<string, Uint8Array>): void {
     for (const [topic, id] of ids) {
       const first = meant.get(topic);
@@ -258,7 +277,7 @@ export class GroupOffsets implements OffsetStore {
     }
   }
 
-  /** Answers that say that what the client believed is wrong. */
+  /** Invalidates the cached coordinator or metadata if the errors show that it is stale. */
   #look(problem: readonly RefusedPartition[]): void {
     if (problem.some(({ errorCode }) => coordinatorMoved(errorCode))) {
       this.#cluster.coordinatorMoved('group', this.#groupId);
@@ -293,7 +312,7 @@ const topicsOf = (partitions: readonly TopicPartition[]): string[] => [
   ...new Set(partitions.map(({ topic }) => topic)),
 ];
 
-/** The coordinator may not have heard of the topic yet, or it was made anew. */
+/** Whether the topic is unknown to the coordinator, because it is new or was recreated. */
 const isAboutId = (code: number | undefined): boolean =>
   code === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION || code === ErrorCode.UNKNOWN_TOPIC_ID;
 
